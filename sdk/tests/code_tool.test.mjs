@@ -42,6 +42,8 @@ test("code continues after a decision, and a repeated call does not run again", 
   await rejects((await (await js.session()).codeTool()).resume(first.task_id), /not started by/);
 
   const reopened = await (await js.getSession(session.name, { tools })).codeTool({ approver });
+  await rejects(reopened.resume(first.task_id, { ...approval, "a1-1": false }), /has no approval "a1-1"/);
+  equal(refunds, []);
   await reopened.resume(first.task_id, approval);
   const second = await reopened.resume(first.task_id, approval);
   const last = await reopened.resume(second.task_id, { [second.approvals[0].approval_id]: `too late ${"é".repeat(2000)}` });

@@ -91,6 +91,19 @@ def test_invalid_resumption_changes_nothing(js, tool, bank):
     assert (tool.resume(reply.task_id), bank.calls) == (reply, [])
 
 
+def test_unknown_approval_decides_nothing(tool, bank):
+    reply = tool.run("await tools.pay({cents: 1})")
+    approval_id = reply.approvals[0].approval_id
+    for unknown in "a1-1", approval_id.upper(), reply.task_id:
+        with pytest.raises(ValueError, match=f"no approval '{unknown}'.*{approval_id}"):
+            tool.resume(reply.task_id, {approval_id: True, unknown: False})
+    assert bank.calls == []
+    denied = tool.resume(reply.task_id, {approval_id: False})
+    assert tool.resume(reply.task_id, {approval_id: False}) == denied
+    with pytest.raises(ValueError, match="open approvals are: none"):
+        tool.resume(reply.task_id, {"a1-1": True})
+
+
 def test_parallel_calls_lose_no_update(tool):
     tool.run("var count = 0")
     with ThreadPoolExecutor() as pool:

@@ -138,6 +138,7 @@ def test_code_continues_from_a_stored_checkpoint(js, approver, bank, tmp_path):
 
     first = invoke({"messages": "Go"}, [TWO_PAYMENTS])
     assert "approval_id" in request_of(invoke(Command(resume=True)))["error"]
+    assert "no approval 'a1-1'" in request_of(invoke(Command(resume={"decisions": {"a1-1": True}})))["error"]
     second = invoke(answer(first, True))
     for repeat in answer(first, True), None:
         assert request_of(invoke(repeat)) == request_of(second)

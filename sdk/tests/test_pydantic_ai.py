@@ -157,6 +157,8 @@ async def test_old_answers_decide_no_later_call(chat, bank):
     approval_id = request["approvals"][0]["approval_id"]
     with pytest.raises(UserError, match="outside `decisions`"):
         await chat.answer(first, True, decision={approval_id: False})
+    with pytest.raises(UserError, match="no approval 'a1-1'"):
+        await chat.answer(first, True, decisions={"a1-1": True})
     history, answers = first.all_messages(), first.output.build_results(approve_all=True)
     for _ in range(2):
         second = await chat.agent().run(message_history=history, deferred_tool_results=answers)

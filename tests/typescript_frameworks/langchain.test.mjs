@@ -49,6 +49,8 @@ for (const create of [createAgent, createDeepAgent, createGraph, createSubgraph]
       equal([(await chat.resume(answer)).asked.approval_id, payments], [second.asked.approval_id, [1]]);
     }
     match(chat.state.request.error, /^resume with/);
+    await chat.resume({ decisions: { "a1-1": true } });
+    match(chat.state.request.error, /has no approval "a1-1"/);
     equal([(await chat.decide(true)).text, payments], ["[1,[1,2]]", [1, 2]]);
   });
 

@@ -48,6 +48,16 @@ class AbandonedError(Exception):
     """Ends the wait for a task whose caller has been interrupted."""
 
 
+class UnknownApprovalError(ValueError):
+    """Decisions name approvals that their task has never requested."""
+
+    def __init__(self, task_id: str, unknown_ids: list[str], open_ids: list[str]) -> None:
+        super().__init__(
+            f"task {task_id} has no approval {', '.join(map(repr, unknown_ids))}, so nothing was decided; "
+            f"its open approvals are: {', '.join(open_ids) or 'none'}"
+        )
+
+
 class CodeTask(Task[Mode]):
     """The methods that this class adds are plain coroutines in both modes."""
 
@@ -59,6 +69,21 @@ class CodeTask(Task[Mode]):
         self._calls_expired = threading.Event()
         self._running_calls = 0
         self._is_overdue = False
+
+    async def require_known(self, info: TaskInfo, decisions: Decisions) -> None:
+        """Raises unless each id is that of an open or a closed approval. Only the timeline records the closed ones."""
+        open_ids = [approval.approval_id for approval in info.waiting.approvals]
+        unknown_ids = decisions.keys() - open_ids
+        if not unknown_ids:
+            return
+        # An older node has no timeline.
+        with contextlib.suppress(NotFoundError):
+            async for event in self._transport.pages(f"{self._path}/timeline", "events"):
+                if event["kind"] == "approval":
+                    unknown_ids.discard(event["id"].replace("approval-", "a"))
+                if not unknown_ids:
+                    return
+            raise UnknownApprovalError(info.task_id, sorted(unknown_ids), open_ids)
 
     async def decide(self, info: TaskInfo, decisions: Decisions, approver: Transport[Any]) -> None:
         """Commits the decisions about open approvals. For any other approval, the earlier decision holds."""

@@ -91,7 +91,7 @@ class CodeTool(Handle[Mode]):
         """Continues code that waits, in any process. Pass no `decisions` if they were made elsewhere, as in the console.
 
         `decisions` maps an approval's id to True, to False, or to the reason for a denial. Closed approvals are ignored.
-        `on_output` gets only new lines.
+        An id that the task has never had raises ValueError, and nothing is decided. `on_output` gets only new lines.
         """
         if decisions is not None and not are_decisions(decisions):
             raise TypeError(DECISIONS_USAGE)
@@ -99,6 +99,7 @@ class CodeTool(Handle[Mode]):
             info = TaskInfo(**await self._transport.get(f"/api/tasks/{segment(task_id)}"))
             if info.labels.get("code_tool") != self.session.id:
                 raise ValueError(f"task {task_id} was not started by a code tool in {self.session}; open the session that started it")
+            await self._task(task_id).require_known(info, decisions or {})
             # Another process may have delivered the output up to an approval that is still open.
             is_deciding = any(approval.approval_id in (decisions or {}) for approval in info.waiting.approvals)
 

@@ -15,7 +15,7 @@ from pydantic import BaseModel
 
 from ._cancellation import run_in_thread
 from ._client import Client
-from ._code_task import DECISIONS_USAGE, are_decisions
+from ._code_task import DECISIONS_USAGE, UnknownApprovalError, are_decisions
 from ._code_tool import WAIT_SECS, CodeTool
 from ._execution import OnOutput
 from ._langgraph_isolation import without_replay
@@ -97,9 +97,14 @@ class _GraphCall:
             decisions = answer.get("decisions") if isinstance(answer, Mapping) else None
             # LangGraph would replay an invalid answer forever if it raised an error, so it gets another interrupt.
             is_valid = are_decisions(decisions)
+            problem = None if is_valid else RESUME_USAGE
             with self.tool._lock.threads, without_replay() if is_durable else contextlib.nullcontext():
                 if request:
-                    reply = self.tool.resume(request["task_id"], decisions if is_valid else None, on_output=on_output)
+                    try:
+                        reply = self.tool.resume(request["task_id"], decisions if is_valid else None, on_output=on_output)
+                    except UnknownApprovalError as error:
+                        problem = str(error)
+                        reply = self.tool.resume(request["task_id"], on_output=on_output)
                 else:
                     reply = self.tool.run(self.code, key=self.call_id, turn=self._turn(), on_output=on_output)
                 if not reply.waiting:
@@ -107,7 +112,7 @@ class _GraphCall:
                         self.tool._lock.paused_step = None
                     return reply
                 self.tool._lock.paused_step = self.execution.checkpoint_id
-            request = {**reply.request, "tool_call_id": self.call_id, **({} if is_valid else {"error": RESUME_USAGE})}
+            request = {**reply.request, "tool_call_id": self.call_id, **({"error": problem} if problem else {})}
 
     def _turn(self) -> str:
         """Prefers the id of the model's message, because `update_state` gives a paused graph a new checkpoint."""

@@ -13,6 +13,7 @@ from pydantic_ai import ApprovalRequired, RunContext, Tool, ToolDefinition, User
 from pydantic_ai.messages import BinaryContent, ModelMessage, ModelRequest, ModelRequestPart, ModelResponse, ToolReturn, ToolReturnPart
 
 from ._client import Client
+from ._code_task import UnknownApprovalError
 from ._code_tool import WAIT_SECS, CodeTool
 from ._description import fallback_description
 from ._execution import OnOutput
@@ -88,7 +89,10 @@ async def _run(tool: CodeTool[Async], context: RunContext[Any], code: str, on_ou
             raise UserError("the code has already started, so override_args can't change it; deny the call instead")
         if require_decisions and context.tool_call_approved and "decisions" not in (context.tool_call_metadata or {}):
             raise UserError('the answer names no call, so nothing was approved; pass metadata={tool_call_id: {"decisions": {...}}}')
-        return await tool.resume(deferral["task_id"], _decisions(context, deferral), on_output=on_output)
+        try:
+            return await tool.resume(deferral["task_id"], _decisions(context, deferral), on_output=on_output)
+        except UnknownApprovalError as error:
+            raise UserError(str(error)) from None
     turn = f"{response.run_id} {response.timestamp.timestamp()}"
     if context.tool_call_approved and await tool._find(code, call_id) and not await tool._find(code, call_id, turn):
         raise UserError("the history lacks the metadata of the deferred call, whose code would run twice; resume with all_messages()")

@@ -5,6 +5,7 @@ import { finishedReply, type Reply, waitingReply } from "./reply.ts";
 import type { OutputReader } from "./task-output.ts";
 import { isFinished, SHORT_POLL_SECS, Task } from "./tasks.ts";
 import { anySignal, sleep, unlessAborted } from "./time.ts";
+import { unrecordedApprovals } from "./timeline.ts";
 import type { Approval, Decision, TaskInfo } from "./types.ts";
 
 export const APPROVER_HINT = "give the code tool an `approver`, a client with an approver's key, or decide in the console";
@@ -27,6 +28,17 @@ export function areDecisions(value: unknown): value is Decisions {
   return isRecord && Object.values(value as object).every((choice) => typeof choice === "boolean" || typeof choice === "string");
 }
 
+/** Decisions name approvals that their task has never requested. */
+export class UnknownApprovalError extends RangeError {
+  readonly approvalIds: string[];
+
+  constructor(taskId: string, unknownIds: string[], openIds: string[]) {
+    const unknown = unknownIds.map((approvalId) => JSON.stringify(approvalId)).join(", ");
+    super(`task ${taskId} has no approval ${unknown}, so nothing was decided; its open approvals are: ${openIds.join(", ") || "none"}`);
+    this.approvalIds = unknownIds;
+  }
+}
+
 export interface Approver {
   decide(approval: Approval, decision: Decision): Promise<void>;
 }
@@ -40,6 +52,15 @@ interface FollowOptions {
 }
 
 export class CodeTask extends Task {
+  /** Throws unless each id is that of an open or a closed approval. */
+  async requireKnown({ waiting }: TaskInfo, decisions: Decisions): Promise<void> {
+    const openIds = waiting?.approvals?.map((approval) => approval.approval_id) ?? [];
+    const otherIds = Object.keys(decisions).filter((approvalId) => !openIds.includes(approvalId));
+    if (otherIds.length === 0) return;
+    const unknownIds = await unrecordedApprovals(this.transport, this.id, otherIds);
+    if (unknownIds.length > 0) throw new UnknownApprovalError(this.id, unknownIds, openIds);
+  }
+
   /** Commits the decisions about open approvals. For any other approval, the earlier decision holds. */
   async decide({ waiting }: TaskInfo, decisions: Decisions, approver: Approver): Promise<void> {
     for (const approval of waiting?.approvals ?? []) {

@@ -136,12 +136,16 @@ export class CodeTool {
     }
   }
 
-  /** Continues code that waits, in any process. Pass no `decisions` if they were made elsewhere. */
+  /**
+   * Continues code that waits, in any process. Pass no `decisions` if they were made elsewhere. Closed approvals are ignored.
+   * An id that the task has never had throws a RangeError, and nothing is decided.
+   */
   async resume(taskId: string, decisions: Decisions = {}, options: ResumeOptions = {}): Promise<Reply> {
     if (!areDecisions(decisions)) throw new TypeError(DECISIONS_USAGE);
     return exclusively(this.#session.id, anySignal(options.signal, options.abortSignal), async () => {
       const task = this.#task(taskId);
       const info = await this.#ownInfo(task);
+      await task.requireKnown(info, decisions);
       const output = this.#output(task, options);
       await output?.skip();
       if (options.veto) task.veto(decisions);

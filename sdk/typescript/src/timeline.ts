@@ -55,6 +55,18 @@ export async function approvedCallState(transport: Transport, taskId: string, ap
   return undefined;
 }
 
+/** Returns those of the ids that no approval of the task has had. Without a timeline, none is known to be wrong. */
+export async function unrecordedApprovals(transport: Transport, taskId: string, approvalIds: string[]): Promise<string[]> {
+  const unrecorded = new Set(approvalIds);
+  let hasTimeline = false;
+  for await (const events of pages(transport, taskId)) {
+    hasTimeline = true;
+    for (const event of events) if (event.kind === "approval") unrecorded.delete(approvalIdOf(event));
+    if (unrecorded.size === 0) break;
+  }
+  return hasTimeline ? [...unrecorded] : [];
+}
+
 /** Yields the newest events first. A 0.4.0 node has no timeline. */
 async function* pages(transport: Transport, taskId: string): AsyncGenerator<TimelineEvent[]> {
   const path = `/api/tasks/${segment(taskId)}/timeline`;

@@ -1,6 +1,7 @@
 // Delivers denials to waiting code, and tells the model their effect. The AI SDK does not call a denied tool.
 
 import { isToolUIPart, type UIMessage } from "ai";
+import { type Decisions, UnknownApprovalError } from "../code-task.ts";
 import type { CodeTool, ResumeOptions } from "../code-tool.ts";
 import { AccessError, NotFoundError } from "../errors.ts";
 import { type Reply, withPreface } from "../reply.ts";
@@ -19,13 +20,25 @@ export async function resumeWithDenials(
   controls: ResumeOptions,
 ): Promise<Reply> {
   try {
-    return await codeTool.resume(taskId, history.decisions(taskId), { ...controls, veto: true });
+    return await resumeWithKnown(codeTool, taskId, history.decisions(taskId), { ...controls, veto: true });
   } catch (error) {
     if (!isRefusedDecision(error) || history.denials(taskId).length === 0) throw error;
     // The denial stays in the conversation, so every later request would fail too. A task's author may always cancel it.
     console.warn(`mcp-v8: task ${taskId} is cancelled, because its denial failed: ${error.message}`);
     await codeTool.cancel(taskId);
     return withPreface(CANCELLED, await codeTool.resume(taskId, {}, controls));
+  }
+}
+
+/** The model copies approval ids, and can get one wrong. That denial stays in the conversation, so it must not throw. */
+async function resumeWithKnown(codeTool: CodeTool, taskId: string, decisions: Decisions, options: ResumeOptions): Promise<Reply> {
+  try {
+    return await codeTool.resume(taskId, decisions, options);
+  } catch (error) {
+    if (!(error instanceof UnknownApprovalError)) throw error;
+    const known = Object.entries(decisions).filter(([approvalId]) => !error.approvalIds.includes(approvalId));
+    const notice = `The denial of ${error.approvalIds.join(", ")} had no effect, because the task has no such approval.`;
+    return withPreface(notice, await codeTool.resume(taskId, Object.fromEntries(known), options));
   }
 }
 

@@ -5,7 +5,7 @@ import { pickRunnableConfigKeys } from "@langchain/core/runnables";
 import { AsyncLocalStorageProviderSingleton } from "@langchain/core/singletons";
 import { DynamicStructuredTool, type ToolRunnableConfig, type ToolSchemaBase } from "@langchain/core/tools";
 import { type BaseCheckpointSaver, INTERRUPT, interrupt, type LangGraphRunnableConfig } from "@langchain/langgraph";
-import { areDecisions, DECISIONS_USAGE, type Decisions } from "../code-task.ts";
+import { areDecisions, DECISIONS_USAGE, type Decisions, UnknownApprovalError } from "../code-task.ts";
 import type { CodeTool, ResumeOptions } from "../code-tool.ts";
 import { type EncodedContents, encodeFiles } from "../encoding.ts";
 import { exclusively } from "../queue.ts";
@@ -155,9 +155,14 @@ class GraphCall {
       // LangGraph would replay an invalid answer forever if it threw an error, so it gets another interrupt.
       const isValid = areDecisions(decisions);
       if (!(await this.#codeTool.owns(request.task_id))) return errorReply(TASK_GONE);
-      const reply = await this.#resume(request.task_id, isValid ? decisions : {});
+      let problem = isValid ? undefined : RESUME_USAGE;
+      const reply = await this.#resume(request.task_id, isValid ? decisions : {}).catch((error) => {
+        if (!(error instanceof UnknownApprovalError)) throw error;
+        problem = error.message;
+        return this.#resume(request.task_id, {});
+      });
       if (!reply.waiting) return reply;
-      request = { ...requestOf(reply, request.tool_call_id), ...(isValid ? {} : { error: RESUME_USAGE }) };
+      request = { ...requestOf(reply, request.tool_call_id), ...(problem ? { error: problem } : {}) };
     }
   }
 

@@ -253,9 +253,11 @@ pub fn base_url(access: &Access, headers: &HeaderMap) -> Option<String> {
     configured.or_else(|| public_url::from_headers(headers, access.serves_tls()))
 }
 
+/// Whether a response is an event stream, or another body that is sent bit by bit and so forbids buffering.
 fn is_stream(response: &Response) -> bool {
     let kind = response.headers().get(header::CONTENT_TYPE);
     kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream"))
+        || response.headers().contains_key("x-accel-buffering")
 }
 
 /// Closes a streaming response when its key or token is revoked or, depending on `on_expiry`, expires.

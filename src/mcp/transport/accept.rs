@@ -20,6 +20,8 @@ const REPLY_BYTES_MAX: usize = 256 << 20;
 pub(super) enum ReplyFormat {
     /// An event stream or JSON, whichever the handler produces.
     Any,
+    /// Like `Any`, but the client has not named JSON, so a stream is never replaced.
+    Events,
     /// One JSON message.
     Json,
 }
@@ -49,9 +51,10 @@ pub(super) fn negotiate(headers: &mut HeaderMap) -> ReplyFormat {
         let both = HeaderValue::from_static("application/json, text/event-stream");
         headers.insert(header::ACCEPT, both);
     }
-    match takes_events || !takes_json {
-        true => ReplyFormat::Any,
-        false => ReplyFormat::Json,
+    match (takes_events, takes_json) {
+        (true, false) => ReplyFormat::Events,
+        (false, true) => ReplyFormat::Json,
+        _ => ReplyFormat::Any,
     }
 }
 
@@ -72,15 +75,17 @@ pub(super) async fn as_json(reply: Response, id: Option<RequestId>) -> Response 
             .body(Body::from(answer))
             .expect("the header is valid"),
         // This only happens while the node is shutting down.
-        None => {
-            let error = ErrorData::internal_error("the call ended without a reply", None);
-            error_reply(StatusCode::SERVICE_UNAVAILABLE, id, error)
-        }
+        None => error_reply(StatusCode::SERVICE_UNAVAILABLE, id, missing_reply()),
     }
 }
 
+/// The error for an event stream that has ended without a response.
+pub(super) fn missing_reply() -> ErrorData {
+    ErrorData::internal_error("the call ended without a reply", None)
+}
+
 /// Finds the response, which is the message without a method. The others are server notifications and requests.
-fn find_response(events: &Bytes) -> Option<Bytes> {
+pub(super) fn find_response(events: &Bytes) -> Option<Bytes> {
     #[derive(Deserialize)]
     struct Message {
         method: Option<IgnoredAny>,
@@ -121,7 +126,7 @@ mod tests {
                 &["text/event-stream", "application/json;q=0.9"],
                 ReplyFormat::Any,
             ),
-            (&["text/event-stream"], ReplyFormat::Any),
+            (&["text/event-stream"], ReplyFormat::Events),
             (&["application/json"], ReplyFormat::Json),
             (&["*/*"], ReplyFormat::Json),
             (&["text/html, */*;q=0.1"], ReplyFormat::Json),

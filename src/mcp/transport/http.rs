@@ -1,6 +1,7 @@
 //! The Streamable HTTP transport at `/mcp`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -27,6 +28,7 @@ use super::envelope::{
 use super::event_id::EventId;
 use super::forms::{self, FormChannel};
 use super::keep_alive::stream_if_slow;
+use super::large_replies::{Patience, as_json_if_large};
 use super::resumption::{self, Opening, Recorder};
 use super::subscription::keep_task_ids;
 use super::{TransportOptions, batch};
@@ -146,6 +148,15 @@ impl<H: ServerHandler> Endpoint<H> {
             let owner = call_owner(&Caller::of_request(&parts));
             return forms::deliver(&self.options.calls, owner, locator, body.clone()).await;
         }
+        let keep_alive = self.options.keep_alive;
+        let patience = match envelope.method.as_deref() {
+            Some("tools/call") => {
+                let is_modern = version(&parts.headers) >= FIRST_WITH_CANCEL_ON_DISCONNECT;
+                Patience::for_call(&parts.headers, &body, is_modern, keep_alive)
+            }
+            Some("subscriptions/listen") => Patience::Until(Duration::ZERO),
+            _ => Patience::for_query(&parts.headers, keep_alive),
+        };
         let reply = match envelope.method.as_deref() {
             Some("tools/call") if (self.options.is_leaving)() => {
                 let error = ErrorData::internal_error(
@@ -190,7 +201,8 @@ impl<H: ServerHandler> Endpoint<H> {
             }
         };
         match form {
-            ReplyFormat::Any => reply,
+            ReplyFormat::Any => as_json_if_large(reply, id, patience).await,
+            ReplyFormat::Events => reply,
             ReplyFormat::Json => accept::as_json(reply, id).await,
         }
     }
@@ -207,7 +219,9 @@ impl<H: ServerHandler> Endpoint<H> {
         if version(&parts.headers) >= FIRST_WITH_CANCEL_ON_DISCONNECT {
             let reply = self.pass_json(Request::from_parts(parts, Body::from(body)), id.clone());
             return match form {
-                ReplyFormat::Any => stream_if_slow(reply, id, quiet, every).await,
+                ReplyFormat::Any | ReplyFormat::Events => {
+                    stream_if_slow(reply, id, quiet, every).await
+                }
                 ReplyFormat::Json => reply.await,
             };
         }
@@ -217,7 +231,7 @@ impl<H: ServerHandler> Endpoint<H> {
         let call = call.and_then(|(client, id)| calls.begin(owner.clone(), client, key(id)));
         let opening = opening(&parts.headers);
         // A script that skips `initialize` and names no recent version would not resume either.
-        let may_resume = form == ReplyFormat::Any
+        let may_resume = form != ReplyFormat::Json
             && (call.is_some() || version(&parts.headers) >= FIRST_WITH_EMPTY_EVENTS);
         let resumable = id
             .clone()

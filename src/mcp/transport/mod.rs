@@ -10,6 +10,7 @@ mod event_id;
 mod forms;
 mod http;
 mod keep_alive;
+mod large_replies;
 mod lines;
 mod resumption;
 mod sse;

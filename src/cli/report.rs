@@ -5,7 +5,7 @@ use std::io::Write;
 use anyhow::{Context as _, bail};
 use common::hint::Reader;
 use serde::Deserialize;
-use service::code_tool::is_traceback;
+use service::code_tool::{is_traceback, without_repeated_cause};
 use service::workspace::FileContents;
 
 use super::Exit;
@@ -111,7 +111,8 @@ impl Report {
 
 impl ErrorReport {
     fn print(&self, err: &mut impl Write) -> std::io::Result<()> {
-        match &self.stack {
+        let stack = self.stack.as_deref();
+        match &stack.map(|stack| without_repeated_cause(stack, &self.message)) {
             Some(stack) if is_traceback(stack) && stack.contains(&self.message) => {
                 writeln!(err, "{}", stack.trim_end())?
             }

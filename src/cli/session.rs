@@ -385,13 +385,16 @@ fn restore_hint(left: &str) -> String {
 fn write_session(session: &SessionBody, out: &mut dyn io::Write) -> io::Result<()> {
     let owner = session.belongs_to.as_ref();
     let owner = owner.map_or_else(String::new, |owner| format!(" owned by {owner:?}"));
+    let place = match &session.owner {
+        Some(node) => format!("on {node}"),
+        None => "can start on any node".to_owned(),
+    };
     writeln!(
         out,
-        "{:?}{owner}  {}  {}  on {}",
+        "{:?}{owner}  {}  {}  {place}",
         session.name,
         session.runs(),
         session.heap.as_deref().unwrap_or("no heap yet"),
-        session.owner.as_deref().unwrap_or("no node"),
     )
 }
 

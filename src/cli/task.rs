@@ -105,7 +105,7 @@ pub async fn task(args: TaskArgs) -> anyhow::Result<Exit> {
                 &task,
                 &format!("/signals/{}{question}", percent_encode(&name)),
             );
-            client.show(Method::POST, &path, value).await
+            client.signal(&path, &name, value).await
         }
         TaskCommand::Steps { task, before } => {
             let path = path(
@@ -333,6 +333,23 @@ impl Tasks {
             return report_refusal(&reply);
         }
         self.print_details(&parse(&reply)?)
+    }
+
+    /// Sends a signal. The confirmation goes to standard error, because scripts read the task from standard output.
+    async fn signal(&self, path: &str, name: &str, value: Option<Bytes>) -> anyhow::Result<Exit> {
+        let body = value.map(|json| ("application/json", json));
+        let reply = http_client::send(&self.server.url, Method::POST, path, body).await?;
+        if !reply.status.is_success() {
+            return report_refusal(&reply);
+        }
+        let task: TaskBody = parse(&reply)?;
+        let exit = self.print_details(&task)?;
+        let note = task.signals_kept.map_or_else(String::new, |count| {
+            format!("; it has not asked for {count} of its signals yet, which stay buffered")
+        });
+        let id = &task.task_id;
+        eprintln!("mcp-v8: the signal {name:?} was delivered to task {id}{note}");
+        Ok(exit)
     }
 
     fn print_details(&self, task: &TaskBody) -> anyhow::Result<Exit> {

@@ -60,6 +60,18 @@ async fn fetch_works_from_every_entry_point() {
     assert_eq!(web.requests().len(), 4);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn uncaught_denial_explains_once() {
+    let web = WebServer::start().await;
+    let code = format!("await fetch('{}')", web.url("/"));
+    let ended = run(program().args(["exec", &code])).await;
+    assert_eq!(ended.err.matches("--allow-net").count(), 1, "{ended:?}");
+    assert!(
+        ended.err.starts_with("TypeError: fetch failed: ") && ended.err.contains("network_denied"),
+        "{ended:?}"
+    );
+}
+
 /// A denied request is never sent, and its error names the flag that would allow it.
 #[tokio::test(flavor = "multi_thread")]
 async fn denial_names_required_flag() {

@@ -8,6 +8,7 @@
 //! * `reply`: the text and images of a run or a task.
 //! * `result_text`, `escapes`, `truncate`: make a result compact, remove terminal sequences, and bound a text.
 
+mod causes;
 mod definition;
 mod description;
 mod escapes;
@@ -17,6 +18,7 @@ mod reply;
 pub mod result_text;
 pub mod truncate;
 
+pub use self::causes::without_repeated_cause;
 pub use self::definition::{CodeTool, CodeToolDefinition};
 pub use self::description::{duration, run_js_description};
 pub use self::escapes::strip_escapes;

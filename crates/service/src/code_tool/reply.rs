@@ -348,13 +348,14 @@ fn warnings(reply: &StoredReply) -> Vec<String> {
 /// Renders an error as a console would, with its properties and causes.
 fn error_trace(error: &ExecutionError) -> String {
     let headline = format!("{}: {}", error.name, error.message);
-    match &error.stack {
+    let stack = error.stack.as_deref();
+    match &stack.map(|stack| super::without_repeated_cause(stack, &error.message)) {
         Some(stack) if is_traceback(stack) && stack.contains(&error.message) => {
             stack.trim_end().to_owned()
         }
         // V8 starts a stack trace with the name and message, unless the script has changed either since.
         Some(stack) if stack.starts_with(&error.name) && stack.contains(&error.message) => {
-            stack.clone()
+            stack.to_string()
         }
         // An error without frames is formatted in brackets, followed by any properties.
         Some(stack) if stack.starts_with(&format!("[{headline}]")) => {

@@ -55,6 +55,25 @@ async fn answer_must_match_schema_and_question() {
 }
 
 #[tokio::test]
+async fn commands_describe_a_signal_and_a_fork() {
+    let scene = ProgramFixture::single_node().await;
+    let id = scene.start_task("await signal('go')").await;
+    scene.wait_until_parked(&id).await;
+    scene
+        .command(&["task", "fork", &format!("{id}@1"), "copy"])
+        .await;
+    let fork = scene.command(&["session", "list", "copy"]).await;
+    assert!(fork.ends_with("can start on any node"), "{fork}");
+
+    let url = scene.fleet.members[0].url("");
+    let arguments = ["task", "signal", &id, "typo", "--url", &url];
+    let sent = super::run(super::program().args(arguments)).await;
+    let confirmation = format!("the signal \"typo\" was delivered to task {id}; it has not asked");
+    assert!(sent.err.contains(&confirmation), "{sent:?}");
+    assert_eq!(sent.out.trim(), scene.command(&["task", "show", &id]).await);
+}
+
+#[tokio::test]
 async fn early_and_large_signals_arrive_in_order() {
     let scene = ProgramFixture::single_node().await;
     let id = scene.start_task("await signal('go'); (await Promise.all([signal('n'), signal('n'), signal('n')])).map(it => it.length)").await;

@@ -45,11 +45,18 @@ declare namespace Prelude {
     IN_A_TASK: string;
     /** Calls `end` when `options.signal` aborts. Returns a function that removes the listener. */
     abortable: (options: { signal?: AbortSignal } | undefined, end: (reason: unknown) => void) => () => void;
+    cancelProgram: () => void;
     countAbandoned: (ended: Abandoned, what: string) => void;
     hasAwaitedWait: () => boolean;
     isAwaited: (promise: Promise<unknown>) => boolean;
     isWanted: (promise: Promise<unknown>) => boolean;
     placeOf: (error: Error) => string;
+
+    // run/combinators
+    cancelCombinators: (reason: unknown) => void;
+
+    // run/nested_bytes
+    nestedBytes: (result: object) => object[];
 
     // run/signals
     cancelSignals: (reason: unknown) => void;

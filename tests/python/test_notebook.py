@@ -185,6 +185,20 @@ class Figures(NotebookTest):
             self.assertRegex(reply["result_text"], r"'caption', <image, \d+ bytes>")
         self.assertNotIn("picture", self.alice.run(setup + "[png[:24]]"))
 
+    def test_images_are_found_in_large_and_special_containers(self):
+        self.cell("import collections, dataclasses\nfrom PIL import Image\nimage = Image.new('L', (7, 5))\npng = image._repr_png_()")
+        for value in [
+            "[0] * 500 + [png]",
+            "{'rows': [0] * 150_000, 'chart': png}",
+            "collections.OrderedDict(a=collections.deque([{png}]))",
+            "collections.namedtuple('Page', 'text shot')('caption', png)",
+            "dataclasses.make_dataclass('Page', ['shot'])(png)",
+            "{'caption': 'text', 'image': image}",
+            "cycle = [png] * 20; cycle.append(cycle); cycle",
+        ]:
+            with self.subTest(value):
+                self.assertEqual(self.size(self.cell(value)), (7, 5))
+
     def test_a_large_image_is_scaled_down(self):
         code = "import os\nfrom PIL import Image\nImage.frombytes('L', (400, 400), os.urandom(160_000))"
         self.assertEqual(self.size(self.alice.run(code)), (400, 400))

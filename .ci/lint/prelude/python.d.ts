@@ -27,6 +27,7 @@ declare namespace Prelude {
   }
 
   interface PythonInterpreter {
+    cancel?: () => void;
     location: () => { stack: string; line: number } | undefined;
     /** Sets the current run aside, and returns a function that restores it. */
     pause: () => () => void;

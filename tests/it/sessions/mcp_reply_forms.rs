@@ -136,6 +136,20 @@ async fn images_inside_a_result_reach_the_model() {
             0,
             "Buffer",
         ),
+        ("[...Array(100).fill(0), png(0)]", 1, "0"),
+        ("{ rows: Array(150000).fill(0), chart: png(0) }", 1, "rows"),
+        ("['x'.repeat(1e5), png(0), 'x'.repeat(1e5)]", 1, "xxx"),
+        ("{ a: { b: { c: { d: { e: [png(0)] } } } } }", 1, "a"),
+        ("new Map([['k', new Set([png(0), png(1)])]])", 2, "Map"),
+        ("[new Uint8ClampedArray(png(0))]", 1, "137"),
+        (
+            "[new DataView(new Uint8Array(png(0)).buffer)]",
+            1,
+            "DataView",
+        ),
+        ("[{ shot: png(0), toJSON: () => 'hidden' }]", 1, "shot"),
+        ("Array(20).fill(new Blob([png(0)]))", 1, "Blob"),
+        ("(all => (all.push(all, png(0)), all))([])", 1, "Circular"),
         ("[new Blob([png(2 ** 20)])]", 0, "result_bytes"),
         (
             "[{ type: 'image', data: 'AAAA' }, Buffer.from('text')]",
@@ -179,6 +193,8 @@ async fn an_error_prints_its_message_once() {
         "Object.assign(new Error('unique\\nsecond: line'), { name: 'ToolError', code: 1 })",
         "new (class Refused extends Error { name = 'Denied' })('unique')",
         "new DOMException('unique', 'NotAllowedError')",
+        "new TypeError('fetch failed', { cause: new Error('unique') })",
+        "new DOMException('unique', { name: 'NotAllowedError', cause: new Error('unique') })",
         "Object.assign(new Error('unique'), { name: 'ToolError', stack: 'Error: unique' })",
     ] {
         let reply = call(

@@ -58,6 +58,9 @@ pub struct Paused {
     /// is not idle only because of calls that wait for approval.
     #[prost(bool, tag = "5")]
     pub has_local_work: bool,
+    /// `Promise.allSettled` rejects when the program is cancelled. In workers up to 0.6.0, it absorbs the cancellation.
+    #[prost(bool, tag = "6")]
+    pub propagates_cancellation: bool,
 }
 
 /// Asks the program to pause as soon as none of its code is running, because a call is waiting for a checkpoint.

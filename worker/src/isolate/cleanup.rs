@@ -29,6 +29,19 @@ impl<'s> Evaluator<'_, 's, '_> {
                 Ok(paused) => return Ok(paused),
                 Err(failure) => Err(failure),
             };
+            if self.awaits_other_cleanup() {
+                if let Err(Failure::Thrown(thrown)) = outcome {
+                    self.cleanup.deferred_error = Some(v8::Global::new(self.scope, thrown.value));
+                    self.rest = None;
+                    // The run now also waits for the functions that the top level no longer awaits.
+                    self.is_top_level_async = false;
+                    settled = Some(Ok(v8::undefined(self.scope).into()));
+                    continue;
+                }
+                if let Some(error) = self.cleanup.deferred_error.take() {
+                    outcome = Err(Thrown::new(v8::Local::new(self.scope, error)).into());
+                }
+            }
             let has_disposed = self.is_disposing();
             if let Some(saved) = self.cleanup.outcome.take() {
                 outcome = self.combine(saved, outcome.err());
@@ -51,9 +64,19 @@ impl<'s> Evaluator<'_, 's, '_> {
         self.cleanup.outcome.is_some()
     }
 
-    /// Records an uncaught error without interrupting the disposal. As in any run, only the first one counts.
+    /// Whether an error must not end the run yet. A cancellation rejects all waits at once, so the first function that
+    /// fails would cut off the `finally` blocks of the others. Python waits for its tasks by itself.
+    pub(super) fn awaits_other_cleanup(&self) -> bool {
+        self.cleanup.is_cancelled && !self.is_disposing() && !self.state.is_python_run.get()
+    }
+
+    /// Records an uncaught error without interrupting the clean-up. As in any run, only the first one counts.
     pub(super) fn defer_uncaught(&mut self, error: v8::Local<'s, v8::Value>) {
-        if matches!(self.cleanup.outcome, Some(SavedOutcome::Value(_))) {
+        if !self.is_disposing() {
+            if self.cleanup.deferred_error.is_none() {
+                self.cleanup.deferred_error = Some(v8::Global::new(self.scope, error));
+            }
+        } else if matches!(self.cleanup.outcome, Some(SavedOutcome::Value(_))) {
             self.save(Err(Thrown::new(error).into()));
         }
     }
@@ -102,7 +125,9 @@ impl<'s> Evaluator<'_, 's, '_> {
     pub(super) fn cancel_program(&mut self) {
         let pending = self.prelude.pending(self.scope);
         self.cleanup.is_cancelled = true;
-        self.cleanup.has_abandoned_wait |= pending.timeouts || pending.intervals;
+        // Python's timers serve asyncio, whose tasks are cancelled directly.
+        let has_timers = pending.timeouts || pending.intervals;
+        self.cleanup.has_abandoned_wait |= has_timers && !self.state.is_python_run.get();
         Prelude::notify_program(self.scope, ProgramEvent::IsCancelled);
     }
 

@@ -51,7 +51,7 @@ impl<'s> Evaluator<'_, 's, '_> {
         loop {
             self.checkpoint();
             if let Some(value) = self.take_uncaught() {
-                if !self.is_disposing() {
+                if !self.is_disposing() && !self.awaits_other_cleanup() {
                     return Err(Thrown::new(value).into());
                 }
                 self.defer_uncaught(value);

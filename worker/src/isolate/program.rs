@@ -38,6 +38,7 @@ impl<'s> Evaluator<'_, 's, '_> {
             has_result: false,
             withdrawn_signals: Vec::new(),
             has_local_work: left.waiters || left.deliverable_signal,
+            propagates_cancellation: true,
         })
     }
 

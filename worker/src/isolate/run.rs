@@ -246,7 +246,7 @@ impl<'s> Evaluator<'_, 's, '_> {
                 done.result_text_bytes = rendered.text_bytes;
                 done.result_text = rendered.text;
                 done.result_truncated = rendered.truncated;
-                Prelude::attach_result(self.scope, value, bytes_max, done);
+                Prelude::attach_result(self.scope, value, rendered.is_plain_data, bytes_max, done);
                 let has_images = done
                     .handed
                     .as_ref()

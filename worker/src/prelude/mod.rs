@@ -110,6 +110,8 @@ pub struct RenderedValue {
     pub truncated: bool,
     /// Names the values whose data is missing from `json`.
     pub warning: Option<String>,
+    /// `json` is complete, and was made from nothing but arrays, object literals and primitives.
+    pub is_plain_data: bool,
 }
 
 /// A description of a thrown value.
@@ -398,6 +400,7 @@ impl Prelude {
             json: json.map(|json| replace_lone_surrogates(json.to_rust_string_lossy(scope))),
             text: text(scope, result, 1),
             truncated: flag(scope, result, 2),
+            is_plain_data: flag(scope, result, 5),
             warning: element(scope, result, 4)
                 .filter(|warning| warning.is_string())
                 .map(|warning| warning.to_rust_string_lossy(scope)),

@@ -38,6 +38,7 @@ pub fn render(
         text_bytes,
         truncated: false,
         warning: None,
+        is_plain_data: true,
     })
 }
 

@@ -5,6 +5,9 @@ use worker_protocol::{Done, PICTURE_START_BYTES, ResultFile, RunFileSettings, pi
 use super::{Prelude, host};
 use crate::blocking_calls;
 
+/// What the console prints for binary data.
+const BINARY_LABELS: [&str; 4] = ["File", "Blob", "Buffer", "Uint8Array"];
+
 impl Prelude {
     /// Applies the run's file changes. Returns whether they succeeded, so that the code may start.
     pub fn begin_files(
@@ -66,10 +69,13 @@ impl Prelude {
     pub fn attach_result(
         scope: &mut v8::PinScope<'_, '_>,
         value: v8::Local<'_, v8::Value>,
+        is_plain_data: bool,
         bytes_max: u64,
         done: &mut Done,
     ) {
-        if !value.is_object() {
+        // Searching plain data would slow down most runs. A `toJSON` can hide bytes from JSON, but not from the console.
+        let is_printed = |label| done.result_text.contains(label);
+        if !value.is_object() || (is_plain_data && !BINARY_LABELS.into_iter().any(is_printed)) {
             return;
         }
         v8::scope!(let scope, scope);

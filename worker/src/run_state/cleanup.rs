@@ -11,6 +11,8 @@ pub struct Cleanup {
     pub is_cancelled: bool,
     /// The cancellation met a wait that it could not reject.
     pub has_abandoned_wait: bool,
+    /// The error that ends a cancelled program once its other functions have cleaned up.
+    pub deferred_error: Option<v8::Global<v8::Value>>,
 }
 
 /// How the code has ended.

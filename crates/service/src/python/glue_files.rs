@@ -17,6 +17,7 @@ const FILES: &[(&str, &str)] = embed![
     "_mcp_v8/builtin_types.py",
     "_mcp_v8/call_sites.py",
     "_mcp_v8/callers.py",
+    "_mcp_v8/cancellation.py",
     "_mcp_v8/cells.py",
     "_mcp_v8/commands.py",
     "_mcp_v8/databases.py",

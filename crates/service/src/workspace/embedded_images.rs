@@ -9,8 +9,7 @@ use serde_json::Value;
 pub(super) fn find(json: &str) -> Vec<Vec<u8>> {
     let mut found = Vec::new();
     // Few results have either, so a substring search avoids parsing the rest.
-    if json.contains("\"image")
-        && (json.contains("\"data\"") || json.contains("\"blob\""))
+    if (json.contains("\"blob\"") || (json.contains("\"image") && json.contains("\"data\"")))
         && let Ok(value) = json_text::parse(json)
     {
         collect(&value, &mut found);

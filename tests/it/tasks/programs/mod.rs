@@ -4,6 +4,7 @@
 #[cfg(target_arch = "x86_64")]
 mod architectures;
 mod bank;
+mod cancellation;
 mod cleanup;
 mod endings;
 mod losses;

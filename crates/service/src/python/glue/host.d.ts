@@ -65,6 +65,8 @@ export interface Interpreter {
   run(source: string, options: RunOptions): Promise<Reply>;
   /** Sets a durable program aside, so that other runs can use the heap. Returns the function that resumes it. */
   pause(): () => void;
+  /** Says that the task is cancelled, before its operations are rejected. Engines up to 0.6.0 do not call this. */
+  cancel(): void;
   variables(): { name: string; text: string }[];
   /** Where the user's code is executing or waiting. May be called from an interrupt. */
   location(): SourceLocation | undefined;

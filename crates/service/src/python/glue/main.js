@@ -18,7 +18,7 @@ import { createScheduler } from "./scheduler.js";
 
 const { parse, stringify } = JSON;
 /** The node warns of heaps whose revision has known faults. */
-const REVISION = 1;
+const REVISION = 2;
 /** @type {Reply} */
 const NO_RESULT = Object.freeze({ text: "None" });
 
@@ -50,7 +50,10 @@ export async function start(host) {
   requireJournalFiles(module);
   const endOutput = installDevices(pyodide, host);
   const reseeder = new Reseeder(module, host, (id) => reseed(id));
-  const scheduler = createScheduler((id) => runCallback(id));
+  const scheduler = createScheduler(
+    (id) => runCallback(id),
+    () => entry.advance_cancellation(),
+  );
   const overflows = new OverflowDetector(module);
   const clearFreeMemory = createMemoryCleaner(module);
   const bridge = installBridge(pyodide, host);
@@ -60,6 +63,7 @@ export async function start(host) {
     resolve_packages: (/** @type {string} */ request) => stringify(resolvePackages(host, parse(request))),
     install_package: createInstaller(pyodide, host),
     schedule: scheduler.schedule,
+    when_idle: scheduler.whenIdle,
     locate: () => void frames.location(undefined),
     track_generator: reseeder.track.bind(reseeder),
     set_seeded: reseeder.setSeeded.bind(reseeder),
@@ -121,6 +125,7 @@ export async function start(host) {
         entry.resume();
       };
     },
+    cancel: () => entry.cancel(),
     variables: () => parse(entry.variables()),
     location: () => frames.location(current?.thread),
   };

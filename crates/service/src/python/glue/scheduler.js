@@ -7,8 +7,8 @@ import { setImmediate } from "node:timers";
 
 const CALLBACKS_PER_TURN_MAX = 256;
 
-/** @param {(id: number) => unknown} startInMicrotask */
-export function createScheduler(startInMicrotask) {
+/** @param {(id: number) => unknown} startInMicrotask @param {() => void} onIdle */
+export function createScheduler(startInMicrotask, onIdle) {
   /** @type {number[]} */
   const deferred = [];
   let startedCount = 0;
@@ -18,7 +18,20 @@ export function createScheduler(startInMicrotask) {
     for (const id of deferred.splice(0)) startInMicrotask(id);
   }
 
+  /** Calls `onIdle` once no callback is ready. */
+  function whenIdle() {
+    setImmediate(() => {
+      if (deferred.length === 0) {
+        onIdle();
+        return;
+      }
+      startDeferred();
+      whenIdle();
+    });
+  }
+
   return {
+    whenIdle,
     schedule(/** @type {number} */ id) {
       if (startedCount++ < CALLBACKS_PER_TURN_MAX) {
         startInMicrotask(id);

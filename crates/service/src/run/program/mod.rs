@@ -9,10 +9,12 @@
 //! * `pending_calls`: the pending calls, which outlive a slice; `call_task`: performs one call.
 //! * `inbox`: reads and writes the inbox; `recover`: resolves calls that were in flight when a node was lost.
 //! * `signal_request`: parses a wait for a signal; `schema`: validates a signal; `delivery`: matches signals to waits.
+//! * `cancellation`: guards the calls that follow a cancellation.
 //! * `history`: reads the steps of a task; `timeline`: records its calls and waits for people to read.
 //! * `fuzzing`: entry points for the fuzz targets.
 
 mod call_task;
+mod cancellation;
 mod delivery;
 mod drive;
 pub(super) mod fuzzing;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use worker_protocol::{Answer, BodyChunk, Call};
 
+use super::cancellation::CancellationGuard;
 use super::pending_calls::{ApprovalRequest, ClientRequest};
 use crate::client_tools::CallResult;
 use crate::run::Allowlists;
@@ -71,6 +72,7 @@ pub struct Step {
     pub(super) open: Vec<OpenCall>,
     /// Whether the program has been notified of its cancellation.
     pub(super) is_cancelled: bool,
+    pub(super) cancellation_guard: CancellationGuard,
     /// Descriptions of the calls whose outcome was still unknown at cancellation.
     pub(super) abandoned: Vec<String>,
     /// Open signal calls that take no signal, because their waits have lost a race or were aborted.

@@ -34,6 +34,8 @@ internal.JsonLossTracker = class {
   #count = 0;
   #paths = "";
   #hasPromise = false;
+  /** Whether every object so far is an array or a literal, and none is the product of a getter or of `toJSON`. */
+  isPlain = true;
 
   /**
    * Takes the arguments of a replacer. Strings, booleans and finite numbers may be skipped.
@@ -44,6 +46,9 @@ internal.JsonLossTracker = class {
     try {
       const type = this.#lostType(holder, key, value);
       if (type !== undefined) this.#record(key, type);
+      if (this.isPlain && typeof value === "object" && value !== null) {
+        this.isPlain = (ArrayIsArray(value) || ReflectGetPrototypeOf(value) === ObjectPrototype) && ownData(holder, key) === value;
+      }
     } catch {
       // A proxy's trap has thrown. JSON does not need that trap, so the result is still valid.
     }

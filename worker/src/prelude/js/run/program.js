@@ -139,4 +139,5 @@ internal.cancelProgram = () => {
   clearTimers();
   endCalls(reason);
   internal.cancelSignals(reason);
+  internal.cancelCombinators(reason);
 };

@@ -2,7 +2,7 @@
 // its glue code come from the node; `crates/service/src/python/glue/host.d.ts` defines their interface.
 
 const { RangeError, ReflectApply, define, globalThis, list } = internal.primordials;
-const { RUN, importModule, pauseHooks } = internal;
+const { RUN, cancelProgram, importModule, pauseHooks } = internal;
 const { requireBuiltin } = internal.modules;
 const { cutMiddle } = internal.text;
 const { abortPython, fillSeed, markPythonLoaded, print, shared, utf8Length } = host;
@@ -115,6 +115,11 @@ pauseHooks[pauseHooks.length] = () => {
     setMemoryLimit(bytesMax);
     resumeInterpreter?.();
   };
+};
+
+internal.cancelProgram = () => {
+  cancelProgram();
+  if (currentMemoryLimit() > 0) currentInterpreter()?.cancel?.();
 };
 
 internal.describePythonError = (thrown) => {

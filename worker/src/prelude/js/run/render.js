@@ -120,7 +120,7 @@ internal.hasJson = hasJson;
 internal.retainedLossTracker = new JsonLossTracker();
 
 const jsonOf = (value, bytesMax) => {
-  const result = { json: undefined, tooLong: false, warning: undefined };
+  const result = { json: undefined, tooLong: false, warning: undefined, isPlain: false };
   if (!hasJson(value)) return result;
   const losses = typeof value === "object" ? new JsonLossTracker() : undefined;
   let json;
@@ -138,6 +138,7 @@ const jsonOf = (value, bytesMax) => {
   } else {
     result.json = json;
     result.warning = losses?.warning();
+    result.isPlain = losses?.isPlain === true;
   }
   return result;
 };
@@ -176,9 +177,10 @@ const textOf = (value, bytesMax) => {
   return result;
 };
 
-// `[json or undefined, text, whether one of them was cut or left out, bytes of the whole text, warning or undefined]`
+// `[json or undefined, text, whether one of them was cut or left out, bytes of the whole text, warning or undefined,
+// whether the JSON met only plain data]`
 internal.render = (value, bytesMax) => {
-  const { json, tooLong, warning } = jsonOf(value, bytesMax);
+  const { json, tooLong, warning, isPlain } = jsonOf(value, bytesMax);
   const { text, cut, bytes } = textOf(value, bytesMax);
-  return [json, text, tooLong || cut, bytes, warning];
+  return [json, text, tooLong || cut, bytes, warning, isPlain];
 };

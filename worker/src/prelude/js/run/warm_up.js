@@ -144,6 +144,7 @@ const rendered = (values) => {
   ];
   for (let i = 0; i < cases.length; i++) {
     render(cases[i], RESULT_BYTES_MAX);
+    internal.nestedBytes(cases[i]);
     inspect(cases[i]);
     describeError(cases[i]);
   }

@@ -9,10 +9,23 @@ from types import CoroutineType, SimpleNamespace
 from typing import Any, TextIO
 
 from . import bridge, cells, event_loop, figures, hooks, integers, packages, randomness, runs, session_imports, texts, tracebacks, values
+from .cancellation import advance_cancellation, cancel
 from .event_loop import awaiting_frames, run_callback
 from .randomness import reseed
 
-__all__ = ["SOURCES_ADDRESS", "awaiting_frames", "install", "pause", "reseed", "resume", "run", "run_callback", "variables"]
+__all__ = [
+    "SOURCES_ADDRESS",
+    "advance_cancellation",
+    "awaiting_frames",
+    "cancel",
+    "install",
+    "pause",
+    "reseed",
+    "resume",
+    "run",
+    "run_callback",
+    "variables",
+]
 
 SOURCES_ADDRESS = id(cells.sources)
 VARIABLES_MAX = 10_000

@@ -93,6 +93,10 @@ def _cancel_leftovers(state: runs.Run) -> None:
     tasks = _leftovers(state)
     if not tasks:
         return
+    if state.cancellation is not None:
+        # The node limits the time for this clean-up.
+        _cancel(tasks, None)
+        return
     names = ", ".join(getattr(task.get_coro(), "__qualname__", task.get_name()) for task in tasks[:TASKS_NAMED_MAX])
     more = f" and {len(tasks) - TASKS_NAMED_MAX} more" if len(tasks) > TASKS_NAMED_MAX else ""
     state.warnings.append(f"The run ended and cancelled its unfinished asyncio tasks: {names}{more}. Await a task to let it finish.")
@@ -123,8 +127,10 @@ def awaiting_frames() -> str:
 
 
 def _cancel(tasks: list[asyncio.Task[Any]], grace_secs: float | None) -> None:
+    cancellation = runs.current.cancellation
     for task in tasks:
-        task.cancel()
+        if cancellation is None or not cancellation.has_reached(task):
+            task.cancel()
     wait(asyncio.wait(tasks, timeout=grace_secs))
 
 

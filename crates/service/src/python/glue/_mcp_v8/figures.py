@@ -2,20 +2,26 @@
 
 import sys
 from binascii import b2a_base64
+from collections import deque
+from collections.abc import Iterable
 from functools import wraps
 from importlib import import_module
 from io import BytesIO
 from itertools import islice
+from types import SimpleNamespace
 from typing import Any
 
 from . import hooks, runs
 
 IMAGES_MAX = 8
-NESTED_VALUES_MAX = 200
+# Limits the values of each container, and those after which no further container is opened.
+NESTED_VALUES_MAX = 100_000
 SIDE_PIXELS_MAX = 8000
 SIDE_PIXELS_MIN = 200
 
-_PLAIN_TYPES = frozenset({type(None), bool, int, float, str, list, tuple, dict})
+_SCALAR_TYPES = frozenset({type(None), bool, int, float, str})
+_PLAIN_TYPES = _SCALAR_TYPES | {list, tuple, dict}
+_COLLECTION_TYPES: tuple[Any, ...] = (list, tuple, set, frozenset, deque)
 _IMAGE_SIGNATURES = (b"\x89PNG\r\n\x1a\n", b"\xff\xd8\xff", b"GIF87a", b"GIF89a")
 _IMAGE_ENDINGS = (b"IEND\xaeB`\x82", b"\xff\xd9", b"\0;")
 
@@ -54,14 +60,15 @@ def show_remaining(result: object) -> None:
     if type(result) in _PLAIN_TYPES and not _open_figures and not nested:
         return
     figure = _figure_of(result)
-    is_open = any(manager.canvas.figure is figure for manager in _open_figures.values())
-    if nested or _is_image(result):
+    open_ids = {id(manager.canvas.figure) for manager in _open_figures.values()}
+    if any(map(_is_image, (result, *nested))):
         # The code has rendered its figure itself.
         _close_figures()
     _show_open_figures()
-    if not is_open:
+    if id(figure) not in open_ids:
         show(result)
-    for image in nested:
+    # One more than fits gives the warning.
+    for image in [image for image in nested if id(image) not in open_ids][: IMAGES_MAX + 1]:
         show(image)
 
 
@@ -153,15 +160,45 @@ def _show_method(self: object, *_args: object, **_kwargs: object) -> None:
 
 
 def _nested_images(result: object) -> list[object]:
-    """Returns the image data inside lists, tuples and dicts, such as a tool's text and screenshot."""
-    values = [result]
+    """Returns the images inside collections and records, such as a tool's text and screenshot."""
+    if type(result) in _SCALAR_TYPES:
+        return []
+    image_types = (getattr(sys.modules.get("PIL.Image"), "Image", ()), getattr(sys.modules.get("matplotlib.figure"), "Figure", ()))
+    images = []
+    containers = [result]
+    seen_ids = {id(result)}
+    values_left = NESTED_VALUES_MAX
     # The list grows during the loop, which makes the search breadth-first.
-    for value in values:
-        if type(value) is dict:
-            values.extend(islice(value.values(), NESTED_VALUES_MAX - len(values)))
-        elif type(value) is list or type(value) is tuple:
-            values.extend(value[: NESTED_VALUES_MAX - len(values)])
-    return [value for value in values[1:] if is_whole_image(value)]
+    for container in containers:
+        if values_left <= 0:
+            break
+        values = list(islice(_members(container), NESTED_VALUES_MAX))
+        values_left -= len(values)
+        for value in values:
+            kind = type(value)
+            if kind in _SCALAR_TYPES or id(value) in seen_ids:
+                continue
+            seen_ids.add(id(value))
+            if issubclass(kind, image_types) or (kind in (bytes, bytearray) and is_whole_image(value)):
+                images.append(value)
+            else:
+                containers.append(value)
+    return images
+
+
+def _members(value: Any) -> Iterable[object]:
+    """Uses the methods of the built-in types, so that no code of a subclass runs."""
+    kind = type(value)
+    if issubclass(kind, dict):
+        values: Iterable[object] = dict.values(value)
+        return values
+    for base in _COLLECTION_TYPES:
+        if issubclass(kind, base):
+            members: Iterable[object] = base.__iter__(value)
+            return members
+    if kind is SimpleNamespace:
+        return vars(value).values()
+    return (getattr(value, name, None) for name in getattr(kind, "__dataclass_fields__", ()))
 
 
 def _figure_of(value: Any) -> Any:

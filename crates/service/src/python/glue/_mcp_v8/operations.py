@@ -9,6 +9,8 @@ from typing import Any, NamedTuple
 import _mcp_v8_bridge
 from pyodide.ffi import can_run_sync, create_once_callable, run_sync
 
+from . import cancellation, runs
+
 ERROR_TYPES: dict[str, type[Exception]] = {
     "NotAllowedError": PermissionError,
     "RangeError": ValueError,
@@ -71,6 +73,8 @@ class Operation(asyncio.Future[Any]):
         self._timer: asyncio.Handle | None = None
         request_json = json.dumps(request, allow_nan=False)
         self._controller = _mcp_v8_bridge.start_operation(name, request_json, payload, create_once_callable(self._settle))
+        self._run = runs.current
+        self._run.operations[self] = None
 
     def __bool__(self) -> bool:
         # Otherwise `if answer:` would take a pending signal for a yes.
@@ -96,8 +100,13 @@ class Operation(asyncio.Future[Any]):
     def _settle(self, value: object, failure_json: str | None) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        if self.done():
-            return
+        if not self.done():
+            self._complete(value, failure_json)
+        del self._run.operations[self]
+        if self._run.cancellation is not None:
+            self._run.cancellation.watch()
+
+    def _complete(self, value: object, failure_json: str | None) -> None:
         if failure_json is None:
             try:
                 self.set_result(self._convert(value))
@@ -105,11 +114,15 @@ class Operation(asyncio.Future[Any]):
                 self.set_exception(error)
             return
         failure = Failure.parse(failure_json)
-        if failure.name == "AbortError":
-            # CancelledError is no Exception, so a retry loop does not swallow the task's cancellation.
-            super().cancel(failure.message)
-        else:
+        if failure.name != "AbortError":
             self.set_exception(self._convert_failure(failure))
+            return
+        # An older engine announces a cancellation only by aborting the operations.
+        if self._run.cancellation is None and self._run is runs.current:
+            cancellation.cancel()
+        if self._run.cancellation is None or self not in self._run.cancellation.aborted_operations:
+            # CancelledError is no Exception, so a retry loop does not swallow it.
+            super().cancel(failure.message)
 
 
 def require_blocking() -> None:
@@ -131,11 +144,19 @@ def block(future: asyncio.Future[Any]) -> Any:
         future.add_done_callback(wake)
         if (deadline := script_deadline.get()) is not None:
             deadline.add_done_callback(wake)
-        run_sync(done)
-        while active_script is not None and not active_script.owns(copy_context()):
-            run_sync(asyncio.sleep(0))
+        call = cancellation.BlockingCall(future, asyncio.current_task())
+        calls = runs.current.blocking_calls
+        calls[call] = None
+        try:
+            run_sync(done)
+            while active_script is not None and not active_script.owns(copy_context()):
+                run_sync(asyncio.sleep(0))
+        finally:
+            del calls[call]
         if deadline is not None:
             deadline.remove_done_callback(wake)
             if future.cancel():
                 raise ScriptTimeout
+        if call.must_raise:
+            raise asyncio.CancelledError(cancellation.MESSAGE)
     return future.result()

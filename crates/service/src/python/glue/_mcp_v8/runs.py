@@ -1,10 +1,13 @@
 """The state of the current run."""
 
-from asyncio import Task
+from asyncio import Future, Task
 from collections.abc import Callable
 from contextvars import Context
 from types import CodeType
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from .cancellation import BlockingCall, Cancellation
 
 
 class Run:
@@ -23,6 +26,10 @@ class Run:
         # The unfinished tasks, in the order of their creation.
         self.tasks: dict[Task[Any], None] = {}
         self.failed_tasks: list[Task[Any]] = []
+        # The operations that the worker has not ended.
+        self.operations: dict[Future[Any], None] = {}
+        self.blocking_calls: dict[BlockingCall, None] = {}
+        self.cancellation: Cancellation | None = None
         # For each script that `subprocess.run` is running, outermost first, the function that enters or leaves it.
         self.script_switches: list[Callable[[], None]] = []
         # Why an allowed module could not be installed, by name.

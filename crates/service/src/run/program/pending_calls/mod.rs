@@ -27,6 +27,7 @@ pub(super) use self::approvals::{ApprovalRequest, with_reason};
 pub(super) use self::client::ClientRequest;
 use self::secrets::{Relocation, SECRETS_MAX};
 use super::call_task::CallTask;
+use super::cancellation::{self, CancellationGuard};
 use super::inbox::TaskInbox;
 use super::signal_request;
 use super::step::{OpenCall, Stage, failed_answer};
@@ -67,6 +68,9 @@ pub(super) struct PendingCallTable {
     ended: Vec<Arc<CallLog>>,
     is_cancel_wanted: bool,
     is_cancelled: bool,
+    /// See [`cancellation::can_absorb_cancellation`].
+    pub can_absorb_cancellation: bool,
+    pub cancellation_guard: CancellationGuard,
     /// The last step left calls with side effects queued; they need another step when there is room.
     has_deferred: bool,
     /// Like `has_deferred`, for client calls.
@@ -126,6 +130,8 @@ impl PendingCalls {
                 ended: Vec::new(),
                 is_cancel_wanted: false,
                 is_cancelled: false,
+                can_absorb_cancellation: false,
+                cancellation_guard: CancellationGuard::default(),
                 has_deferred: false,
                 has_deferred_offers: false,
                 has_claimed_calls: false,
@@ -216,6 +222,15 @@ impl PendingCallTable {
         };
         self.classify_client_call(&mut call);
         let mut stage = call.stage.clone();
+        let guard = &mut self.cancellation_guard;
+        if self.is_cancelled
+            && stage == Stage::Due
+            && !guard.admit(&call.what, self.can_absorb_cancellation)
+        {
+            let refusal = failed_answer(id, FailureCode::OlderMember, cancellation::REFUSAL);
+            self.deliver(Frame::Answer(refusal));
+            return Ok(());
+        }
         if let Some(request) = self.approval_request(&call) {
             if let Some((code, why)) = self.approval_refusal() {
                 self.deliver(Frame::Answer(failed_answer(id, code, why)));

@@ -90,6 +90,7 @@ impl PendingCallTable {
             fence: self.inbox.task.fence.0,
             open: self.calls().cloned().collect(),
             is_cancelled: self.is_cancelled,
+            cancellation_guard: self.cancellation_guard.clone(),
             abandoned: self.abandoned.clone(),
             repeats: self.repeats.to_stored(),
             ..Step::default()
@@ -147,6 +148,7 @@ impl PendingCallTable {
         let is_own = step.task == self.inbox.task.id;
         if is_own {
             (self.is_cancelled, self.abandoned) = (step.is_cancelled, step.abandoned.clone());
+            self.cancellation_guard = step.cancellation_guard.clone();
             self.repeats = step.repeats.clone();
         }
         let mut needs_step = !is_own;

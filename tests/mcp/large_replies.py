@@ -8,6 +8,8 @@ import unittest
 import uuid
 from pathlib import Path
 
+import httpx2
+
 from mcp import Client
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
@@ -65,6 +67,23 @@ class LargeReplyTest(unittest.IsolatedAsyncioTestCase):
             async with Client(self.url, logging_callback=on_log, **options) as client:
                 await client.call_tool("run_js", {"code": "console.log('early'); await sleep(3000)"})
                 self.assertGreater(time.monotonic() - times[0], 1, options)
+
+    def test_revoking_the_key_ends_a_slow_json_reply(self):
+        node = self.enterContext(Node(sys.argv[1], "--auth=keys"))
+        meta = {"io.modelcontextprotocol/protocolVersion": MODES[0], "io.modelcontextprotocol/clientCapabilities": {}}
+        params = {"name": "run_js", "arguments": {"code": "await sleep(25000)"}, "_meta": meta}
+        headers = {
+            "Accept": "application/json, text/event-stream",
+            "Authorization": f"Bearer {node.create_key('ana')}",
+            "MCP-Protocol-Version": MODES[0],
+            "Mcp-Method": "tools/call",
+            "Mcp-Name": "run_js",
+        }
+        request = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params}
+        with httpx2.stream("POST", f"{node.url}/mcp", json=request, headers=headers, timeout=60) as response:
+            self.assertEqual((response.status_code, response.headers["content-type"]), (200, "application/json"))
+            node.cli("key", "revoke", "ana", "--directory-path", node.data)
+            self.assertEqual(response.read().strip(), b"")
 
 
 if __name__ == "__main__":

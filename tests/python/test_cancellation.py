@@ -72,6 +72,10 @@ NATIVE_WAITS = [
     "first = asyncio.create_task(approve('a'))\nasyncio.create_task(pay_after(asyncio.wait([first])))\nawait asyncio.Queue().get()",
     "try:\n    await group('a')\nexcept asyncio.CancelledError:\n    await post('caught')\n    raise",
     "task = asyncio.create_task(approve('a'))\ntry:\n    await signal('go')\nfinally:\n    task.cancel()\n    await asyncio.wait([task])",
+    "async with asyncio.timeout(3600):\n    await asyncio.gather(group('a'), group('b'), return_exceptions=True)",
+    "await asyncio.sleep(0, asyncio.get_running_loop().call_later(3600, print))\nawait asyncio.Event().wait()",
+    "lock = asyncio.Lock()\nasync def hold(who):\n    async with lock:\n        await approve(who)\n"
+    "await asyncio.gather(hold('a'), pay_after(hold('b')), return_exceptions=True)",
     "while True:\n    try:\n        await group('a')\n    except Exception:\n        break",
 ]
 # Natively, these would not compile, would block the loop, or would wait on.
@@ -83,6 +87,9 @@ OTHER_WAITS = [
     ("await asyncio.gather(signal('a'), sleep('1d'), tools.shop.pay(invoice='x'), return_exceptions=True)", []),
     ("await asyncio.gather(approve('a'), asyncio.sleep(3600))", ["a-1", "a-2"]),
     ("other = asyncio.create_task(approve('a'))\ntry:\n    await asyncio.shield(other)\nfinally:\n    await other", ["a-1", "a-2"]),
+    ("await asyncio.gather(asyncio.to_thread(time.sleep, 3600), approve('a'), return_exceptions=True)", ["a-1", "a-2"]),
+    ("await asyncio.wait([signal('a'), sleep('1d')], return_when=asyncio.FIRST_COMPLETED)", []),
+    ("asyncio.get_event_loop().run_until_complete(asyncio.gather(group('a'), return_exceptions=True))", ["a-1", "a-2"]),
     ("import subprocess, sys\nsubprocess.run([sys.executable, '-c', 'import time; time.sleep(3600)'])", []),
 ]  # fmt: skip
 

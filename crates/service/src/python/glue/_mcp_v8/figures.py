@@ -197,7 +197,7 @@ def _members(value: Any) -> Iterable[object]:
             members: Iterable[object] = base.__iter__(value)
             return members
     if kind is SimpleNamespace:
-        return vars(value).values()
+        return _members(vars(value))
     return (getattr(value, name, None) for name in getattr(kind, "__dataclass_fields__", ()))
 
 

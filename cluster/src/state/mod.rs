@@ -73,5 +73,7 @@ pub(crate) use self::store::RowVerdict;
 pub use self::store::{CompactionStats, OpenError, SnapshotFault, StoreError};
 pub use self::table::Table;
 pub use self::task_pause::task_pause_command;
-pub(crate) use self::task_queue::{NextTask, NodeIncarnation, SlotsByOwner, batch_share};
+pub(crate) use self::task_queue::{
+    Lane, NextTask, NextTasks, NodeIncarnation, QueuePosition, SlotsByOwner, batch_share,
+};
 pub use self::templates::TemplateIndex;

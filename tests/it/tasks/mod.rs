@@ -2,6 +2,7 @@
 //! (`command_line`) and durable programs (`programs`).
 
 mod api;
+mod bursts;
 mod cluster;
 mod command_line;
 mod mcp;

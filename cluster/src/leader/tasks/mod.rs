@@ -1,9 +1,12 @@
 //! Task scheduling. A task goes to the least loaded node with a free slot. The tasks of a session go, one at a time, to
 //! the node that runs the session.
 //!
-//! `scheduler` decides whose task is next, `timers` finds due schedules and programs, and this file chooses the node.
+//! `scheduler` decides whose task is next, and `candidates` which one. `timers` finds due schedules and programs, `sweep`
+//! finds the tasks behind blocked ones, and this file chooses the node.
 
+mod candidates;
 mod scheduler;
+mod sweep;
 mod timers;
 
 use std::collections::HashMap;
@@ -392,5 +395,7 @@ fn fire(task: &TaskRecord, now_ms: u64) -> Kind {
     })
 }
 
+#[cfg(test)]
+mod scheduler_test;
 #[cfg(test)]
 mod tests;

@@ -4,48 +4,52 @@
 //! tasks are never preempted, so an owner who gets no slot for a second may use an extra one.
 
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap, VecDeque};
+use std::collections::{BinaryHeap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::candidates::{Candidate, Candidates, LaneRotation};
+use super::sweep::Sweep;
 use super::timers::{DueTask, Timers};
 use super::{ASSIGN_BATCH_MAX, Assignments, CandidateNode, candidate_nodes};
 use crate::leader::Liveness;
-use crate::proto::{Quota, TaskRecord, TaskState};
-use crate::state::{NextTask, SlotsByOwner, StateReader, StoreError};
+use crate::proto::{Quota, TaskState};
+use crate::state::{
+    Lane, NextTasks, QueuePosition, SlotsByOwner, StateReader, StoreError, batch_share,
+};
 
 /// How long an owner waits for a free slot before it may use an extra one.
 const EXTRA_SLOT_DELAY: Duration = Duration::from_secs(1);
+/// The pause between two passes while a sweep has more to read.
+const SWEEP_PAUSE_MS: u64 = 10;
 
 /// What the leader remembers between scheduling passes.
 #[derive(Default)]
 pub(crate) struct Scheduler {
     schedules: Timers,
+    /// The first due schedule of the previous pass.
+    first_schedule: Option<DueTask>,
     programs: Timers,
-    /// For each owner with due tasks: when it last got a free slot, or began to wait.
-    waiting_since: HashMap<Arc<str>, Instant>,
+    /// The last lost task that the previous pass read.
+    last_lost: Option<Arc<str>>,
+    /// The owners with due tasks.
+    owners: HashMap<Arc<str>, WaitingOwner>,
 }
 
-/// A task that needs a node. One owner's tasks are assigned in the order of the variants.
-enum Candidate {
-    Lost(Box<TaskRecord>),
-    Suspended(DueTask),
-    Queued(NextTask),
+struct WaitingOwner {
+    /// When the owner last got a free slot, or began to wait.
+    since: Instant,
+    rotation: LaneRotation,
+    sweep: Sweep<QueuePosition>,
 }
 
-type CandidatesByOwner = HashMap<Arc<str>, VecDeque<Candidate>>;
+type CandidatesByOwner = HashMap<Arc<str>, Candidates>;
 
-impl Candidate {
-    /// Whether the task may be assigned while its owner occupies `slots` of the `slots_max` that its quotas allow.
-    fn is_within_quota(&self, slots: usize, slots_max: usize) -> bool {
-        match self {
-            Self::Lost(_) => true,
-            // Programs visit a node one at a time even over quota. It ends an overdue one, and postpones the others
-            // with a visible reason.
-            Self::Suspended(task) => task.is_agent_loop || slots < slots_max.max(1),
-            Self::Queued(task) => !task.needs_run || slots < slots_max,
-        }
-    }
+/// The queues in which a pass has found no node for a task.
+#[derive(Default)]
+struct BlockedQueues {
+    programs: bool,
+    owners: HashSet<Arc<str>>,
 }
 
 impl Scheduler {
@@ -61,8 +65,8 @@ impl Scheduler {
         self.fire_schedules(state, now_ms, &mut due).await?;
         let running = state.running_tasks();
         let mut nodes = candidate_nodes(&state.known_nodes(), &running, liveness, Instant::now());
-        let mut candidates = CandidatesByOwner::new();
         let mut occupied = SlotsByOwner::new();
+        let mut lost = Vec::new();
         for ((node, incarnation), slots) in running {
             if state
                 .known_node(node)
@@ -71,35 +75,28 @@ impl Scheduler {
                 for (owner, count) in slots {
                     *occupied.entry(owner).or_default() += count;
                 }
-                continue;
+            } else {
+                let assigned = state.assigned_tasks(node, incarnation);
+                lost.extend(assigned.into_iter().map(|(id, _)| id));
             }
-            for (id, _) in state
-                .assigned_tasks(node, incarnation)
-                .into_iter()
-                .take(ASSIGN_BATCH_MAX)
-            {
-                match state.task(&id).await? {
-                    Some(task) if task.attempts < task.attempts_max => {
-                        let queue = candidates.entry(task.owner.as_str().into()).or_default();
-                        queue.push_back(Candidate::Lost(Box::new(task)));
-                    }
-                    Some(task) => due.fail_lost(&task),
-                    None => {}
+        }
+        let mut candidates = CandidatesByOwner::new();
+        let mut add = |owner, candidate| candidates.entry(owner).or_default().push(candidate);
+        for id in self.next_lost(lost) {
+            match state.task(&id).await? {
+                Some(task) if task.attempts < task.attempts_max => {
+                    add(task.owner.as_str().into(), Candidate::Lost(Box::new(task)));
                 }
+                Some(task) => due.fail_lost(&task),
+                None => {}
             }
         }
         for task in self.due_programs(state, now_ms, &nodes).await? {
-            candidates
-                .entry(Arc::clone(&task.owner))
-                .or_default()
-                .push_back(Candidate::Suspended(task));
+            add(Arc::clone(&task.owner), Candidate::Suspended(task));
         }
-        let queued = state.next_tasks(now_ms, ASSIGN_BATCH_MAX);
+        let queued = self.queued_tasks(state, now_ms, &nodes);
         for task in queued.tasks {
-            candidates
-                .entry(Arc::clone(&task.owner))
-                .or_default()
-                .push_back(Candidate::Queued(task));
+            add(Arc::clone(&task.owner), Candidate::Queued(task));
         }
         due.next_ms = [
             self.schedules.next_ms,
@@ -110,8 +107,9 @@ impl Scheduler {
         .flatten()
         .min();
 
+        let mut blocked = BlockedQueues::default();
         let mut order = self.rank(&candidates, &occupied);
-        while let Some(Reverse((mut slots, mut since, owner))) = order.pop() {
+        while let Some(Reverse((mut slots, since, owner))) = order.pop() {
             due.may_use_extra_slot = since.elapsed() >= EXTRA_SLOT_DELAY;
             if !nodes.iter().any(|node| due.has_slot(node, &owner)) {
                 continue;
@@ -121,27 +119,92 @@ impl Scheduler {
                 Some(bytes_max) if state.owner(&owner).await?.stored_bytes > bytes_max => 0,
                 _ => liveness.sharing.slots_max(&owner),
             };
-            let queue = candidates.entry(Arc::clone(&owner)).or_default();
-            let next = std::iter::from_fn(|| queue.pop_front())
-                .find(|task| task.is_within_quota(slots, slots_max));
-            let Some(candidate) = next else {
+            let tasks = candidates.entry(Arc::clone(&owner)).or_default();
+            let Some(candidate) = tasks.pop(&self.owners[&owner].rotation, slots, slots_max) else {
                 continue;
             };
+            let lane = candidate.lane();
             let commands_before = due.commands.len();
             let free_before = free_slots(&nodes);
             self.assign(state, now_ms, candidate, &mut due, &mut nodes)
                 .await?;
-            slots += due.commands.len() - commands_before;
-            if free_slots(&nodes) < free_before {
-                since = Instant::now();
-                self.waiting_since.insert(Arc::clone(&owner), since);
+            let is_assigned = due.commands.len() > commands_before;
+            slots += usize::from(is_assigned);
+            let waiting = self.owners.get_mut(&owner).expect("the owner is ranked");
+            match lane {
+                None => {}
+                Some(lane) if is_assigned => waiting.rotation.record_assignment(lane),
+                Some(Lane::Resumed) => blocked.programs = true,
+                Some(_) => {
+                    blocked.owners.insert(Arc::clone(&owner));
+                }
             }
-            order.push(Reverse((slots, since, owner)));
+            if free_slots(&nodes) < free_before {
+                waiting.since = Instant::now();
+            }
+            order.push(Reverse((slots, waiting.since, owner)));
+        }
+        // While a slot is free, the loop tries every candidate.
+        if free_slots(&nodes) > 0 && self.advance_sweeps(&blocked) {
+            due.note_next_due(now_ms + SWEEP_PAUSE_MS);
         }
         if !due.commands.is_empty() && state.are_tasks_paused().await? {
             return Ok(Assignments::default());
         }
         Ok(due)
+    }
+
+    /// Chooses a batch of lost tasks. It follows the previous one, whose tasks may not have found a node.
+    fn next_lost(&mut self, mut ids: Vec<Arc<str>>) -> Vec<Arc<str>> {
+        ids.sort_unstable();
+        let start = ids.partition_point(|id| Some(id) <= self.last_lost.as_ref());
+        ids.rotate_left(start);
+        ids.truncate(ASSIGN_BATCH_MAX);
+        self.last_lost = ids.last().cloned();
+        ids
+    }
+
+    /// Returns the front of every queue, and the next batch of each active sweep.
+    fn queued_tasks(
+        &mut self,
+        state: &StateReader,
+        now_ms: u64,
+        nodes: &[CandidateNode],
+    ) -> NextTasks {
+        let mut queued = state.next_tasks(now_ms, ASSIGN_BATCH_MAX);
+        let owners = self.owners.iter_mut();
+        let sweeping: Vec<_> = owners
+            .filter(|(_, waiting)| waiting.sweep.is_active())
+            .collect();
+        if sweeping.is_empty() || free_slots(nodes) == 0 {
+            return queued;
+        }
+        let limit = batch_share(ASSIGN_BATCH_MAX, sweeping.len());
+        for (owner, WaitingOwner { sweep, .. }) in sweeping {
+            let batch = state.next_tasks_after(owner, sweep.after(), now_ms, limit);
+            sweep.record_batch(batch.last().map(|task| task.position), batch.len(), limit);
+            queued.tasks.extend(batch);
+        }
+        let tasks = &mut queued.tasks;
+        tasks.sort_by_key(|task| task.position);
+        // A session's head can change between the two reads, and only one of its tasks may be assigned.
+        let mut sessions = HashSet::new();
+        tasks.retain(|task| {
+            task.session
+                .clone()
+                .is_none_or(|name| sessions.insert(name))
+        });
+        tasks.dedup_by_key(|task| task.position);
+        queued
+    }
+
+    /// Returns whether a sweep has more to read.
+    fn advance_sweeps(&mut self, blocked: &BlockedQueues) -> bool {
+        let mut has_more = self.programs.sweep.advance(blocked.programs);
+        for (owner, waiting) in &mut self.owners {
+            has_more |= waiting.sweep.advance(blocked.owners.contains(owner));
+        }
+        has_more
     }
 
     /// Orders the owners who have candidates by their occupied slots, and then by how long they have waited.
@@ -150,16 +213,20 @@ impl Scheduler {
         candidates: &CandidatesByOwner,
         occupied: &SlotsByOwner,
     ) -> BinaryHeap<Reverse<(usize, Instant, Arc<str>)>> {
-        self.waiting_since
+        self.owners
             .retain(|owner, _| candidates.contains_key(owner));
         let mut order = BinaryHeap::new();
         for owner in candidates.keys() {
-            let since = *self
-                .waiting_since
+            let waiting = self
+                .owners
                 .entry(Arc::clone(owner))
-                .or_insert_with(Instant::now);
+                .or_insert_with(|| WaitingOwner {
+                    since: Instant::now(),
+                    rotation: LaneRotation::default(),
+                    sweep: Sweep::default(),
+                });
             let slots = occupied.get(owner).copied().unwrap_or(0);
-            order.push(Reverse((slots, since, Arc::clone(owner))));
+            order.push(Reverse((slots, waiting.since, Arc::clone(owner))));
         }
         order
     }
@@ -171,15 +238,20 @@ impl Scheduler {
         due: &mut Assignments,
     ) -> Result<(), StoreError> {
         let kind = TaskState::Scheduled;
-        for schedule in self
+        let schedules = self
             .schedules
             .due(state, kind, now_ms, ASSIGN_BATCH_MAX)
-            .await?
-        {
-            if self.schedules.confirm(state, kind, &schedule).await? {
+            .await?;
+        for schedule in &schedules {
+            if self.schedules.confirm(state, kind, schedule).await? {
                 due.fire(state, &schedule.id, now_ms).await?;
             }
         }
+        // A schedule stays at the front only if its command has failed.
+        let first = schedules.into_iter().next();
+        let is_blocked = first.is_some() && first == self.first_schedule;
+        self.schedules.sweep.advance(is_blocked);
+        self.first_schedule = first;
         Ok(())
     }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::ASSIGN_BATCH_MAX;
+use super::sweep::Sweep;
 use crate::proto::TaskState;
 use crate::state::{LiveTask, PAGE_ROWS_MAX, StateReader, StoreError, Table, batch_share};
 
@@ -39,10 +40,11 @@ pub(super) struct Timers {
     next_scan: Option<Instant>,
     /// When the next task becomes due, in Unix milliseconds.
     pub next_ms: Option<u64>,
+    pub sweep: Sweep<LiveTask>,
 }
 
 impl Timers {
-    /// Returns the first `limit` due tasks, and the first ones of each owner.
+    /// Returns the first `limit` due tasks, the first ones of each owner, and the next batch of an active sweep.
     pub async fn due(
         &mut self,
         state: &StateReader,
@@ -70,6 +72,16 @@ impl Timers {
             self.scanned.clear();
         } else if self.next_scan.is_none_or(|time| time <= Instant::now()) {
             self.scan(state, kind, now_ms).await?;
+        }
+        if limit > 0 && self.sweep.is_active() {
+            let after = self.sweep.after();
+            let mut batch = state
+                .live_tasks_after(kind, after, ASSIGN_BATCH_MAX)
+                .await?;
+            batch.retain(is_due);
+            self.sweep
+                .record_batch(batch.last().cloned(), batch.len(), ASSIGN_BATCH_MAX);
+            front.extend(batch);
         }
         let mut due = self.scanned.clone();
         for entry in &front {

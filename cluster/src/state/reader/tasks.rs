@@ -12,7 +12,7 @@ use crate::proto::{TaskCounts, TaskRecord, TaskState};
 use crate::state::machine::blocking;
 use crate::state::store::StoreError;
 use crate::state::table::{self, Table};
-use crate::state::task_queue::{NextTasks, NodeIncarnation, SlotsByOwner};
+use crate::state::task_queue::{NextTask, NextTasks, NodeIncarnation, QueuePosition, SlotsByOwner};
 
 /// An entry in the index of unfinished tasks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -219,6 +219,17 @@ impl StateReader {
     /// Returns the tasks ready to be assigned, from memory. The owners share `limit`.
     pub(crate) fn next_tasks(&self, now_ms: u64, limit: usize) -> NextTasks {
         self.0.waiting.next(now_ms, limit)
+    }
+
+    /// Returns up to `limit` of an owner's ready tasks whose positions follow `after`, from memory.
+    pub(crate) fn next_tasks_after(
+        &self,
+        owner: &str,
+        after: Option<QueuePosition>,
+        now_ms: u64,
+        limit: usize,
+    ) -> Vec<NextTask> {
+        self.0.waiting.next_after(owner, after, now_ms, limit)
     }
 
     /// Returns the occupied task slots of each node incarnation, from memory.

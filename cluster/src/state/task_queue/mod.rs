@@ -3,10 +3,13 @@
 //! The index is updated as records are applied, and rebuilt when a state is opened or installed. `apply` never depends
 //! on it. It only saves the leader and the other nodes from scanning all tasks whenever one changes.
 //!
-//! Each owner has its own queues, so one backlog does not hide the tasks of other owners.
+//! Each owner has its own queues, so one backlog does not hide the tasks of other owners. An owner's tasks are divided
+//! further into [`Lane`]s.
 //!
 //! Each session has its own queue. Only the head of that queue can start, and only while no task of the session is
 //! running. A long session queue therefore adds no cost to updates or to the search for runnable tasks.
+
+mod ready;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,6 +17,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use prost::Message as _;
 
+pub(crate) use self::ready::Lane;
+use self::ready::{ReadyKey, ReadyTasks};
 use super::store::{Store, StoreError};
 use super::table::{self, Table};
 use crate::proto::{TaskRecord, TaskState};
@@ -34,7 +39,7 @@ pub(crate) fn batch_share(batch: usize, owners: usize) -> usize {
 }
 
 /// A task's position in the global queue order, assigned on arrival. Negative positions precede all arrivals.
-type QueuePosition = i64;
+pub(crate) type QueuePosition = i64;
 
 /// A task that is ready to be assigned.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,13 +52,16 @@ pub(crate) struct NextTask {
     pub owner: Arc<str>,
     /// False for an agent's loop and for a task past its deadline, which quotas on runs do not delay.
     pub needs_run: bool,
-    turn: QueuePosition,
+    /// The lane that the task waits in.
+    pub lane: Lane,
+    /// The task's position in its lane.
+    pub position: QueuePosition,
 }
 
 /// The tasks that are ready to be assigned now.
 #[derive(Debug, Default)]
 pub(crate) struct NextTasks {
-    /// The tasks, in queue order.
+    /// The tasks, ordered by lane and position.
     pub tasks: Vec<NextTask>,
     /// When the next task becomes due, in Unix milliseconds.
     pub next_ms: Option<u64>,
@@ -78,63 +86,16 @@ struct Tasks {
     turns: QueuePosition,
 }
 
-/// The tasks that no other task blocks: those without a session, and the heads of idle sessions' queues.
-#[derive(Default)]
-struct ReadyTasks(HashMap<Arc<str>, OwnerQueues>);
-
-#[derive(Default)]
-struct OwnerQueues {
-    without_session: BTreeMap<QueuePosition, Arc<str>>,
-    session_heads: BTreeMap<QueuePosition, Arc<str>>,
-    /// The same tasks by [`TrackedTask::needs_run_until_ms`], if they have such a time.
-    by_deadline: BTreeMap<(u64, QueuePosition), Arc<str>>,
-}
-
-/// The keys of a task in [`ReadyTasks`].
-struct ReadyKey {
-    owner: Arc<str>,
-    position: QueuePosition,
-    needs_run_until_ms: Option<u64>,
-}
-
-impl ReadyTasks {
-    fn insert(&mut self, id: &Arc<str>, task: &TrackedTask, position: QueuePosition) {
-        let queues = self.0.entry(Arc::clone(&task.owner)).or_default();
-        let queue = if task.session.is_some() {
-            &mut queues.session_heads
-        } else {
-            &mut queues.without_session
-        };
-        queue.insert(position, Arc::clone(id));
-        if let Some(time_ms) = task.needs_run_until_ms {
-            queues
-                .by_deadline
-                .insert((time_ms, position), Arc::clone(id));
-        }
-    }
-
-    fn remove(&mut self, key: &ReadyKey) {
-        let Some(queues) = self.0.get_mut(&key.owner) else {
-            return;
-        };
-        queues.without_session.remove(&key.position);
-        queues.session_heads.remove(&key.position);
-        if let Some(time_ms) = key.needs_run_until_ms {
-            queues.by_deadline.remove(&(time_ms, key.position));
-        }
-        if queues.without_session.is_empty() && queues.session_heads.is_empty() {
-            self.0.remove(&key.owner);
-        }
-    }
-}
-
 struct TrackedTask {
     owner: Arc<str>,
     /// The task's deadline, or 0 for an agent's loop. From then on, an assignment starts no run.
     needs_run_until_ms: Option<u64>,
     session: Option<Arc<str>>,
-    /// `None` until the task first becomes due.
+    /// The position in the session's queue. `None` until the task first becomes due.
     turn: Option<QueuePosition>,
+    lane: Lane,
+    /// The position in the lane. It is valid once `turn` is set, and differs from that only for a returned task.
+    position: QueuePosition,
     /// Earliest start time, in Unix milliseconds.
     due_ms: u64,
     failures: u32,
@@ -145,11 +106,26 @@ struct TrackedTask {
 }
 
 impl TrackedTask {
-    fn ready_key(&self, position: QueuePosition) -> ReadyKey {
+    fn ready_key(&self) -> ReadyKey {
         ReadyKey {
             owner: Arc::clone(&self.owner),
-            position,
+            lane: self.lane,
+            has_session: self.session.is_some(),
+            position: self.position,
             needs_run_until_ms: self.needs_run_until_ms,
+        }
+    }
+
+    fn to_next_task(&self, id: &Arc<str>, now_ms: u64) -> NextTask {
+        NextTask {
+            id: Arc::clone(id),
+            session: self.session.clone(),
+            owner: Arc::clone(&self.owner),
+            needs_run: self
+                .needs_run_until_ms
+                .is_none_or(|time_ms| time_ms > now_ms),
+            lane: self.lane,
+            position: self.position,
         }
     }
 }
@@ -240,44 +216,55 @@ impl TaskQueue {
         let mut next_ms = tasks.later.first().map_or(u64::MAX, |(due, _)| *due);
         let mut next = Vec::new();
         let limit = batch_share(limit, tasks.ready.0.len());
-        let mut to_due_task = |turn: QueuePosition, id: &Arc<str>| {
+        let mut to_due_task = |id: &Arc<str>| {
             let task = &tasks.known[id];
             if task.due_ms > now_ms {
                 next_ms = next_ms.min(task.due_ms);
                 return None;
             }
-            Some(NextTask {
-                id: Arc::clone(id),
-                session: task.session.clone(),
-                owner: Arc::clone(&task.owner),
-                needs_run: task
-                    .needs_run_until_ms
-                    .is_none_or(|time_ms| time_ms > now_ms),
-                turn,
-            })
+            Some(task.to_next_task(id, now_ms))
         };
-        for queues in tasks.ready.0.values() {
-            for queue in [&queues.without_session, &queues.session_heads] {
-                next.extend(
-                    queue
-                        .iter()
-                        .filter_map(|(turn, id)| to_due_task(*turn, id))
-                        .take(limit),
-                );
+        for owner in tasks.ready.0.values() {
+            for queue in owner.queues.values() {
+                next.extend(queue.values().filter_map(&mut to_due_task).take(limit));
             }
-            let without_run = queues.by_deadline.range(..=(now_ms, QueuePosition::MAX));
+            let without_run = owner.by_deadline.range(..=(now_ms, QueuePosition::MAX));
             next.extend(
                 without_run
-                    .filter_map(|((_, turn), id)| to_due_task(*turn, id))
+                    .filter_map(|(_, id)| to_due_task(id))
                     .take(limit),
             );
         }
-        next.sort_unstable_by_key(|task| task.turn);
-        next.dedup_by_key(|task| task.turn);
+        next.sort_unstable_by_key(|task| (task.lane, task.position));
+        next.dedup_by_key(|task| task.position);
         NextTasks {
             tasks: next,
             next_ms: Some(next_ms).filter(|next| *next < u64::MAX),
         }
+    }
+
+    /// Returns the first `limit` of an owner's ready tasks whose positions follow `after`, in that order.
+    pub fn next_after(
+        &self,
+        owner: &str,
+        after: Option<QueuePosition>,
+        now_ms: u64,
+        limit: usize,
+    ) -> Vec<NextTask> {
+        let tasks = self.lock();
+        let from = after.map_or(QueuePosition::MIN, |position| position + 1);
+        let owner = tasks.ready.0.get(owner).into_iter();
+        let mut next = Vec::new();
+        for queue in owner.flat_map(|owner| owner.queues.values()) {
+            let due = queue.range(from..).filter_map(|(_, id)| {
+                let task = &tasks.known[id];
+                (task.due_ms <= now_ms).then(|| task.to_next_task(id, now_ms))
+            });
+            next.extend(due.take(limit));
+        }
+        next.sort_unstable_by_key(|task| task.position);
+        next.truncate(limit);
+        next
     }
 
     /// Returns the occupied task slots of each node incarnation that has running tasks.
@@ -366,15 +353,28 @@ impl Tasks {
                 |(name, _)| Arc::clone(name),
             )
         });
-        // A task that is requeued without having failed keeps its position.
+        // A task that is requeued without having failed keeps its position in its session's queue.
         let returns = before.filter(|before| before.failures == record.failures);
         let was_running = returns.as_ref().is_some_and(|before| before.life.is_some());
-        let mut turn = returns.and_then(|before| before.turn);
+        let mut turn = returns.as_ref().and_then(|before| before.turn);
         // A rebuilt index does not know that position, but a task that was assigned must have been at the head.
         if turn.is_none() && (was_running || (record.fence > 0 && record.failures == 0)) {
             self.turns += 1;
             turn = Some(-self.turns);
         }
+        // A task submitted for immediate execution is due now, even if the submitting node's clock was ahead.
+        let at_once = record.attempts == 0 && record.run_at_ms <= record.created_ms;
+        // Only the ids of a schedule's tasks contain a dot.
+        let is_new = at_once && !record.id.contains('.');
+        let (lane, position) = match returns {
+            Some(before) if !was_running && before.turn.is_some() => (before.lane, before.position),
+            _ if turn.is_some() => {
+                self.turns += 1;
+                (Lane::Returned, self.turns)
+            }
+            _ if is_new => (Lane::New, 0),
+            _ => (Lane::Timed, 0),
+        };
         let known = TrackedTask {
             owner: Arc::from(&record.owner[..]),
             needs_run_until_ms: if record.is_agent_loop() {
@@ -384,6 +384,8 @@ impl Tasks {
             },
             session: session.clone(),
             turn,
+            lane,
+            position,
             due_ms: record.run_at_ms,
             failures: record.failures,
             life,
@@ -391,8 +393,6 @@ impl Tasks {
         };
         self.known.insert(Arc::clone(&id), known);
         let Some(life) = life else {
-            // A task submitted for immediate execution is due now, even if the submitting node's clock was ahead.
-            let at_once = record.attempts == 0 && record.run_at_ms <= record.created_ms;
             match turn {
                 None if !at_once => {
                     self.later.insert((record.run_at_ms, id));
@@ -439,11 +439,12 @@ impl Tasks {
         let turn = *known.turn.get_or_insert_with(|| {
             known.due_ms = 0;
             self.turns += 1;
+            known.position = self.turns;
             self.turns
         });
         match known.session.clone() {
             None => {
-                self.ready.insert(id, known, turn);
+                self.ready.insert(id, &known.ready_key());
             }
             Some(session) => {
                 let line = self.lines.entry(Arc::clone(&session)).or_default();
@@ -469,8 +470,8 @@ impl Tasks {
         }
         let waits = known.turn.filter(|_| known.life.is_none());
         match (&known.session, waits) {
-            (None, Some(turn)) => {
-                self.ready.remove(&known.ready_key(turn));
+            (None, Some(_)) => {
+                self.ready.remove(&known.ready_key());
             }
             (None, None) => {}
             (Some(session), waits) => {
@@ -491,17 +492,17 @@ impl Tasks {
         let Some(line) = self.lines.get_mut(session) else {
             return;
         };
-        let first = line.waiting.first_key_value().filter(|_| line.running == 0);
-        let turn = first.map(|(turn, _)| *turn);
-        if line.first.as_ref().map(|key| key.position) != turn {
+        let first = line.waiting.values().next().filter(|_| line.running == 0);
+        let first = first.and_then(|id| Some((id, self.known.get(id)?)));
+        let position = first.map(|(_, task)| task.position);
+        if line.first.as_ref().map(|key| key.position) != position {
             if let Some(before) = line.first.take() {
                 self.ready.remove(&before);
             }
-            if let Some((turn, id)) = first
-                && let Some(task) = self.known.get(id)
-            {
-                self.ready.insert(id, task, *turn);
-                line.first = Some(task.ready_key(*turn));
+            if let Some((id, task)) = first {
+                let key = task.ready_key();
+                self.ready.insert(id, &key);
+                line.first = Some(key);
             }
         }
         if line.running == 0 && line.waiting.is_empty() {

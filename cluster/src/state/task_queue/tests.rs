@@ -152,3 +152,33 @@ fn immediate_tasks_ignore_clock_skew() {
     assert_eq!(fixture.0.next(499, 100).next_ms, Some(500));
     assert_eq!(fixture.next(500), ["later", "ahead"]);
 }
+
+#[test]
+fn a_burst_in_one_lane_hides_no_other_lane() {
+    let fixture = QueueFixture(TaskQueue::default());
+    for number in 0..500 {
+        let id = format!("delayed-{number}");
+        fixture.put(&id, "", |record| record.run_at_ms = 200);
+        fixture.put(&format!("schedule-{number}.1000"), "", |_| {});
+    }
+    fixture.0.advance(200);
+    fixture.put("new", "", |_| {});
+    assert_eq!(fixture.next(200)[99..], ["schedule-99.1000", "new"]);
+}
+
+#[test]
+fn returned_tasks_take_turns() {
+    let fixture = QueueFixture(TaskQueue::default());
+    let try_and_return = |id, session| {
+        fixture.put(id, session, mark_running);
+        fixture.put(id, session, |record| record.fence = 9);
+    };
+    for (id, session) in [("a", "s"), ("b", ""), ("behind a", "s")] {
+        fixture.put(id, session, |_| {});
+    }
+    try_and_return("a", "s");
+    try_and_return("b", "");
+    assert_eq!(fixture.next(100), ["a", "b"]);
+    try_and_return("a", "s");
+    assert_eq!(fixture.next(100), ["b", "a"]);
+}

@@ -218,3 +218,29 @@ async fn packed_history_serves_every_reader() {
     let (_, failed) = node.exec(json!({"session": "fork", "code": "n"})).await;
     assert!(failed.to_string().contains("heap_damaged"), "{failed}");
 }
+
+#[tokio::test]
+async fn histories_that_cannot_be_packed_hold_up_no_others() {
+    const SESSIONS: u64 = 40;
+    let root = tempfile::tempdir().expect("a directory");
+    let directory = root.path().join("node");
+    let node = node_with(&directory, "pack-after-secs = 3600").await;
+    for number in 0..SESSIONS {
+        run(&node, &format!("s{number}"), &format!("var n = {number}")).await;
+    }
+    node.signal(Signal::TERM);
+    node.wait_for_exit().await;
+
+    // A dangling link in place of a directory makes a quarter of the packs fail, at every attempt.
+    let paths = (0..64).map(|prefix| directory.join(format!("blobs/{prefix:02x}")));
+    let obstacles: Vec<_> = paths.filter(|path| !path.exists()).collect();
+    for path in &obstacles {
+        std::os::unix::fs::symlink("nowhere", path).expect("create a link");
+    }
+    let node = node_with(&directory, "pack-after-secs = 1").await;
+    wait_until_packed(&node, 17).await;
+    for path in &obstacles {
+        std::fs::remove_file(path).expect("remove the link");
+    }
+    wait_until_packed(&node, SESSIONS).await;
+}

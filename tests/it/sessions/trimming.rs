@@ -312,3 +312,41 @@ async fn a_low_disk_is_trimmed_and_runs_nothing() {
     let (status, reply) = node.exec(json!({"heap": heap, "code": format!("await fetch('{}', {{method: 'POST'}})", web.url("/pay"))})).await;
     assert!(status == 507 && web.requests().is_empty(), "{reply}");
 }
+
+#[tokio::test]
+async fn changing_templates_hold_up_no_trim() {
+    const SESSIONS: usize = 8;
+    let root = tempfile::tempdir().expect("a directory");
+    let directory = root.path().join("node");
+    let node = node_with(&directory, "").await;
+    for number in 0..SESSIONS {
+        increment(&node, &format!("s{number}"), 3).await;
+    }
+    let heaps = increment(&node, "source", 3).await;
+    let client = Person::at(node.url(""));
+    let template = json!({"heap": heaps[2]});
+    client.succeeds("PUT /api/templates/t", template).await;
+    kill(node).await;
+
+    let config = root.path().join("limit.toml");
+    let text = format!("verify-states = false\nhistory-runs-max = 1\n[history]\n{EAGER}");
+    std::fs::write(&config, text).expect("written");
+    let node = super::node_in(&directory, &["--config", config.to_str().expect("UTF-8")]).await;
+    let client = Person::at(node.url(""));
+    let changes = async {
+        for version in 0_u64.. {
+            let template = json!({"heap": heaps[2], "description": version.to_string()});
+            client.succeeds("PUT /api/templates/t", template).await;
+        }
+    };
+    let trims = async {
+        for number in 0..SESSIONS {
+            wait_for_length(&node, &format!("s{number}"), 1).await;
+        }
+    };
+    tokio::select! {
+        () = changes => unreachable!("the changes never end"),
+        () = trims => {}
+    }
+    assert_eq!(log(&node, "source").await.len(), 3);
+}

@@ -8,7 +8,9 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use cluster::proto::command::Kind;
-use cluster::proto::{AcknowledgeNotifications, AdvanceAgent, AgentRecord, SetSetting};
+use cluster::proto::{
+    AcknowledgeNotifications, AdvanceAgent, AgentNotification, AgentRecord, SetSetting,
+};
 use cluster::state::{AGENT_NOTIFICATIONS, NOTIFICATIONS_MAX, StoreError, Table};
 use egress::Egress;
 use futures::future::BoxFuture;
@@ -150,6 +152,30 @@ impl Agents {
     }
 }
 
+/// The front of the replicated queue.
+#[derive(Debug)]
+enum Batch {
+    /// The events with their numbers. An unreadable record is logged, and removed together with the next event.
+    Events(Vec<(u64, Event)>),
+    /// No record up to this number is readable, so no delivery would remove them.
+    Unreadable { last: u64 },
+}
+
+impl Batch {
+    fn of(notifications: Vec<AgentNotification>) -> Self {
+        let last = notifications.last().map(|notification| notification.number);
+        let readable = notifications.into_iter().filter_map(|notification| {
+            let event = event(&notification.agent.unwrap_or_default()).ok()?;
+            Some((notification.number, event))
+        });
+        let events: Vec<_> = readable.collect();
+        match last {
+            Some(last) if events.is_empty() => Self::Unreadable { last },
+            _ => Self::Events(events),
+        }
+    }
+}
+
 struct AgentQueue {
     agents: Agents,
     /// The numbers of the events of the last peek. Empty if those were local.
@@ -186,11 +212,12 @@ impl EventQueue for AgentQueue {
                     "the queue of the agents' webhook is full; each new event drops the oldest"
                 );
             }
-            for notification in state.agent_notifications(BATCH_MAX).await?.rows {
-                // An unreadable record is logged, and removed together with the next event.
-                if let Ok(event) = event(&notification.agent.unwrap_or_default()) {
-                    events.push(event);
-                    self.peeked.push(notification.number);
+            let notifications = state.agent_notifications(BATCH_MAX).await?.rows;
+            match Batch::of(notifications) {
+                Batch::Events(readable) => (self.peeked, events) = readable.into_iter().unzip(),
+                Batch::Unreadable { last } => {
+                    let command = Kind::AcknowledgeNotifications(AcknowledgeNotifications { last });
+                    webhook::commit(&self.agents.0.parts.cluster, command).await?;
                 }
             }
             Ok(events)
@@ -206,5 +233,25 @@ impl EventQueue for AgentQueue {
         };
         let command = Kind::AcknowledgeNotifications(AcknowledgeNotifications { last });
         Box::pin(webhook::commit(&self.agents.0.parts.cluster, command))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_batch_of_unreadable_records_leaves_the_queue() {
+        let unreadable = |number| AgentNotification {
+            number,
+            agent: Some(AgentRecord {
+                settings: "{".into(),
+                summary: "{".into(),
+                ..AgentRecord::default()
+            }),
+        };
+        let batch = Batch::of((1..=BATCH_MAX as u64).map(unreadable).collect());
+        assert!(matches!(batch, Batch::Unreadable { last: 32 }), "{batch:?}");
+        assert!(matches!(Batch::of(Vec::new()), Batch::Events(_)));
     }
 }

@@ -198,13 +198,14 @@ impl DutyRunner {
             .cluster
             .linearizable(Instant::now() + REQUEST_TIMEOUT)
             .await?;
-        let erasures = duty.select(&state.watch_erasures().borrow(), node);
+        let mut erasures = duty.select(&state.watch_erasures().borrow(), node);
         if erasures.is_empty() {
             return Ok(());
         }
         let deadline = Instant::now() + ATTEMPT_TIMEOUT;
+        let mut remaining = Ok(());
         match duty {
-            Duty::Caches => self.clean_caches(&erasures).await?,
+            Duty::Caches => remaining = self.clean_caches(&mut erasures).await,
             Duty::Collection => self.collect(&erasures, deadline).await?,
             Duty::Disk => self.clean_disk(&erasures, deadline).await?,
             Duty::Bucket => self.clean_bucket(&erasures, deadline).await?,
@@ -222,19 +223,25 @@ impl DutyRunner {
                 .await?;
             tracing::info!(erasure = erasure.id, ?duty, "finished a step of an erasure");
         }
-        Ok(())
+        remaining
     }
 
+    /// Leaves only the erasures whose caches are clean, so that one which fails holds up no other.
     #[boxed]
-    async fn clean_caches(&self, erasures: &[ErasureRecord]) -> Result<(), DutyError> {
-        for erasure in erasures {
-            if let Some(target) = &erasure.target {
-                self.caches.erase(target).await?;
+    async fn clean_caches(&self, erasures: &mut Vec<ErasureRecord>) -> Result<(), DutyError> {
+        let mut result = Ok(());
+        for erasure in std::mem::take(erasures) {
+            if let Some(target) = &erasure.target
+                && let Err(error) = self.caches.erase(target).await
+            {
+                result = Err(error.into());
+            } else {
+                erasures.push(erasure);
             }
         }
         // An image or a history pack of the erased heaps must get its record before the collection.
         self.blobs.settle_short_writes().await;
-        Ok(())
+        result
     }
 
     async fn collect(

@@ -57,24 +57,32 @@ impl Backlog {
         self.chains.insert(commit.heap, chain);
     }
 
-    /// Adds a chain that is due already.
-    pub fn requeue(&mut self, heap: Vec<u8>, now: Instant) {
+    /// Adds a chain that is due at a given time.
+    pub fn requeue(&mut self, heap: Vec<u8>, due: Instant) {
         let chain = Chain {
             author: Default::default(),
             commits: 0,
             bytes: 0,
-            due: now,
+            due,
         };
         self.chains.insert(heap, chain);
     }
 
-    /// Removes up to `limit` chains that are due, and returns their newest heaps.
+    /// Removes up to `limit` chains that are due, and returns their newest heaps. The longest due come first, so that
+    /// chains which fail repeatedly displace no others.
     pub fn take_due(&mut self, now: Instant, limit: usize) -> Vec<Vec<u8>> {
         let is_full = self.is_full();
-        let due = self
-            .chains
-            .extract_if(|_, chain| is_full || chain.due <= now);
-        due.take(limit).map(|(heap, _)| heap).collect()
+        let chains = self.chains.iter().map(|(heap, chain)| (chain.due, heap));
+        let mut due: Vec<_> = chains.filter(|(due, _)| is_full || *due <= now).collect();
+        if due.len() > limit {
+            due.select_nth_unstable(limit);
+            due.truncate(limit);
+        }
+        let heaps: Vec<_> = due.into_iter().map(|(_, heap)| heap.clone()).collect();
+        for heap in &heaps {
+            self.chains.remove(heap);
+        }
+        heaps
     }
 }
 
@@ -105,5 +113,23 @@ mod tests {
         assert_eq!(backlog.take_due(later, 9), [[4]]);
         assert_eq!(backlog.take_due(start + config.pack_after(), 9), [[2]]);
         assert!(backlog.chains.is_empty());
+    }
+
+    #[test]
+    fn failing_chains_displace_no_others() {
+        let mut now = Instant::now();
+        let mut backlog = Backlog::new(HistoryConfig::default());
+        for heap in 0..200 {
+            backlog.requeue(vec![heap], now);
+        }
+        let mut tried = std::collections::HashSet::new();
+        for _ in 0..20 {
+            now += std::time::Duration::from_secs(1);
+            for heap in backlog.take_due(now, 10) {
+                tried.insert(heap.clone());
+                backlog.requeue(heap, now);
+            }
+        }
+        assert_eq!(tried.len(), 200);
     }
 }

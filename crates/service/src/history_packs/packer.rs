@@ -20,6 +20,7 @@ use crate::blobs::Blobs;
 const IDLE_DELAY: Duration = Duration::from_millis(250);
 /// The pause after other rounds, which limits the load of a scan.
 const BUSY_DELAY: Duration = Duration::from_millis(10);
+/// The pause before a chain is tried again, and after a round in which everything failed.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Maximum interval between two searches for sparse packs.
 const REWRITE_INTERVAL_MAX: Duration = Duration::from_secs(60);
@@ -74,13 +75,14 @@ async fn run(writer: PackWriter, config: HistoryConfig) {
             progress = None;
         } else if cluster.disk_level() == DiskLevel::Roomy {
             let progress = progress.get_or_insert_with(|| Progress::new(cluster, config));
-            match progress.round(&writer).await {
-                Ok(true) => delay = BUSY_DELAY,
-                Ok(false) => {}
-                Err(error) => {
-                    tracing::warn!(%error, "cannot pack a history; its runs stay in the state until a retry succeeds");
-                    delay = RETRY_DELAY;
-                }
+            let round = progress.round(&writer).await;
+            if let Some(error) = &round.error {
+                tracing::warn!(%error, "cannot pack a history; its runs stay in the state until a retry succeeds");
+            }
+            if round.has_progressed {
+                delay = BUSY_DELAY;
+            } else if round.error.is_some() {
+                delay = RETRY_DELAY;
             }
         }
         tokio::time::sleep(delay).await;
@@ -98,6 +100,37 @@ impl Cursor {
         Self {
             starts: Instant::now() + delay,
             after: Vec::new(),
+        }
+    }
+}
+
+/// The outcome of one round. An item that fails does not end the round.
+#[derive(Default)]
+struct Round {
+    has_progressed: bool,
+    /// The last failure.
+    error: Option<Error>,
+}
+
+impl Round {
+    /// Records the result of packing the chain of `heap`, and queues what remains of it.
+    fn record(
+        &mut self,
+        backlog: &mut Backlog,
+        heap: Vec<u8>,
+        result: Result<Option<Vec<u8>>, Error>,
+    ) {
+        match result {
+            Ok(rest) => {
+                self.has_progressed = true;
+                if let Some(rest) = rest {
+                    backlog.requeue(rest, Instant::now());
+                }
+            }
+            Err(error) => {
+                backlog.requeue(heap, Instant::now() + RETRY_DELAY);
+                self.error = Some(error);
+            }
         }
     }
 }
@@ -125,13 +158,18 @@ impl Progress {
         }
     }
 
-    /// Does a bounded amount of work, and returns whether there was any.
-    async fn round(&mut self, writer: &PackWriter) -> Result<bool, Error> {
+    /// Does a bounded amount of work.
+    async fn round(&mut self, writer: &PackWriter) -> Round {
+        let mut round = Round::default();
         self.receive_commits(writer).await;
-        let has_packed = self.pack_due(writer).await?;
-        let has_scanned = self.scan_page(writer).await?;
-        let has_rewritten = self.rewrite_sparse(writer).await?;
-        Ok(has_packed || has_scanned || has_rewritten)
+        self.pack_due(writer, &mut round).await;
+        if let Err(error) = self.scan_page(writer, &mut round).await {
+            round.error = Some(error);
+        }
+        if let Err(error) = self.rewrite_sparse(writer, &mut round).await {
+            round.error = Some(error);
+        }
+        round
     }
 
     async fn receive_commits(&mut self, writer: &PackWriter) {
@@ -157,9 +195,8 @@ impl Progress {
         }
     }
 
-    async fn pack_due(&mut self, writer: &PackWriter) -> Result<bool, Error> {
+    async fn pack_due(&mut self, writer: &PackWriter, round: &mut Round) {
         let due = self.backlog.take_due(Instant::now(), PACKS_PER_ROUND);
-        let mut outcome = Ok(!due.is_empty());
         let mut results = stream::iter(due)
             .map(|heap: Vec<u8>| async move {
                 let result = writer.pack_chain(&heap).await;
@@ -167,26 +204,18 @@ impl Progress {
             })
             .buffer_unordered(PACKS_AT_ONCE);
         while let Some((heap, result)) = results.next().await {
-            match result {
-                Ok(None) => {}
-                Ok(Some(rest)) => self.backlog.requeue(rest, Instant::now()),
-                Err(error) => {
-                    self.backlog.requeue(heap, Instant::now());
-                    outcome = Err(error);
-                }
-            }
+            round.record(&mut self.backlog, heap, result);
         }
-        outcome
     }
 
     /// Packs commits that were not received, such as those from before this node led.
-    async fn scan_page(&mut self, writer: &PackWriter) -> Result<bool, Error> {
+    async fn scan_page(&mut self, writer: &PackWriter, round: &mut Round) -> Result<(), Error> {
         let Some(scan) = self
             .scan
             .as_mut()
-            .filter(|scan| scan.starts <= Instant::now())
+            .filter(|scan| scan.starts <= Instant::now() && !self.backlog.is_full())
         else {
-            return Ok(false);
+            return Ok(());
         };
         let state = writer.cluster.state();
         let mut page = state.commits(&scan.after, SCANNED_PER_ROUND).await?;
@@ -195,21 +224,32 @@ impl Progress {
         page.rows.retain(|commit| !commit.is_packed());
         page.rows
             .sort_by_key(|commit| std::cmp::Reverse(commit.number));
-        for commit in &page.rows {
-            if let Some(rest) = writer.pack_chain(&commit.heap_id).await? {
-                self.backlog.requeue(rest, Instant::now());
+        let mut has_failed = false;
+        for commit in page.rows {
+            // During an outage, each attempt would wait for its timeout. The backlog retries at a limited rate.
+            if has_failed {
+                self.backlog.requeue(commit.heap_id, Instant::now());
+                continue;
             }
+            let result = writer.pack_chain(&commit.heap_id).await;
+            has_failed = result.is_err();
+            round.record(&mut self.backlog, commit.heap_id, result);
         }
+        round.has_progressed |= !has_failed;
         match last {
             Some(last) if page.more => scan.after = last,
             _ => self.scan = None,
         }
-        Ok(true)
+        Ok(())
     }
 
-    async fn rewrite_sparse(&mut self, writer: &PackWriter) -> Result<bool, Error> {
+    async fn rewrite_sparse(
+        &mut self,
+        writer: &PackWriter,
+        round: &mut Round,
+    ) -> Result<(), Error> {
         if self.sparse.starts > Instant::now() {
-            return Ok(false);
+            return Ok(());
         }
         let state = writer.cluster.state();
         let packs = state
@@ -217,13 +257,13 @@ impl Progress {
             .await?;
         if packs.is_empty() {
             self.sparse = Cursor::starting_in(self.config.pack_after().min(REWRITE_INTERVAL_MAX));
-            return Ok(false);
         }
         for pack in packs {
             // Advance first, so that a lost pack does not block the others.
             self.sparse.after.clone_from(&pack);
             writer.rewrite(&pack).await?;
+            round.has_progressed = true;
         }
-        Ok(true)
+        Ok(())
     }
 }

@@ -3,11 +3,12 @@
 use serde_json::json;
 
 use super::writer::CanaryWriter;
-use super::{FLAGS, erase_ok, search_nodes};
+use super::{FLAGS, erase, erase_ok, search_nodes};
 use crate::access::member_of;
 use crate::access::person::Person;
+use crate::cluster::disk::mount_tmpfs;
 use crate::cluster::fleet::Fleet;
-use crate::support::{program, run};
+use crate::support::{program, run, wait_until};
 
 /// One node with the data of `ada`, who is erased, and of `bob`.
 struct Fixture {
@@ -91,4 +92,36 @@ async fn erases_on_a_low_disk() {
     assert_eq!(refusal.0, 507);
 
     fixture.assert_erases(0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_erasure_that_fails_holds_up_no_other() {
+    let mut fleet = Fleet::new();
+    fleet.add("n1", FLAGS);
+    fleet.start(0).await;
+    let node = &fleet.members[0];
+    // This is the private directory of an MCP server of `ada`. A mount point cannot be deleted.
+    let private = node
+        .directory
+        .join("mcp-servers/757701026b7abc73b9c2e508d9f5d0f9");
+    let Some(unmount) = mount_tmpfs(&private.join("memory")) else {
+        return;
+    };
+    std::fs::write(
+        private.join("user.json"),
+        r#"{"owner":"ada","session":null}"#,
+    )
+    .unwrap();
+    let started = erase(node, "owner ada --deleted --yes --no-wait").await;
+    assert_eq!(started.code, Some(0), "{}", started.err);
+    wait_until("the failure", async || {
+        node.log().contains("an erasure cannot proceed")
+    })
+    .await;
+
+    let other = erase(node, "owner bob --deleted --yes").await;
+    assert_eq!(other.code, Some(0), "{}", other.err);
+    assert!(private.exists());
+    drop(unmount);
+    wait_until("the first erasure", async || !private.exists()).await;
 }

@@ -4,9 +4,10 @@ mod ancestors;
 mod detach;
 mod plan;
 mod survey;
+mod template_guard;
 
 use std::collections::HashSet;
-use std::sync::{Arc, Weak};
+use std::sync::Weak;
 use std::time::{Duration, Instant};
 
 use cluster::names::Name;
@@ -22,6 +23,7 @@ use supervisor::RunLimits;
 pub(crate) use self::ancestors::Ancestors;
 use self::plan::TrimPlan;
 use self::survey::Survey;
+use self::template_guard::TemplateGuard;
 use super::{CLAIM_TIMEOUT, Error, Inner, Sessions};
 use crate::proposal::Proposal;
 
@@ -64,7 +66,7 @@ impl Sessions {
     ) -> Result<(), Error> {
         let cluster = &self.inner.cluster;
         let state = cluster.linearizable(Instant::now() + CLAIM_TIMEOUT).await?;
-        let templates = state.templates();
+        let mut templates = TemplateGuard::new(state);
         let survey = Box::pin(Survey::take(state, config, cluster.expiry_time_ms())).await?;
         let mut plans = Vec::new();
         for candidate in &survey.candidates {
@@ -85,6 +87,7 @@ impl Sessions {
         };
         for plan in plans {
             let session = plan.session;
+            let first = plan.first;
             let command = match self.prepare_trim(plan, &keys, backdated_ms, limits).await {
                 Ok(command) => command,
                 Err(error) => {
@@ -92,9 +95,11 @@ impl Sessions {
                     continue;
                 }
             };
-            // A new template may need runs that the survey found unneeded.
-            if !cluster.leads() || !Arc::ptr_eq(&templates, &state.templates()) {
+            if !cluster.leads() {
                 break;
+            }
+            if templates.needs(first).await? {
+                continue;
             }
             let session = Name::from_stored(&session.name).display_with_owner();
             let proposal = Proposal::internal(

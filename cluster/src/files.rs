@@ -22,6 +22,32 @@ pub fn free_bytes(path: &Path) -> io::Result<u64> {
     Ok(found.f_bavail.saturating_mul(found.f_frsize))
 }
 
+/// The number of inodes of a file system. Each file and directory takes one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct InodeCounts {
+    pub free: u64,
+    pub total: u64,
+}
+
+/// Counts the inodes of the file system that contains `path`. Returns `None` if it has no fixed number, like btrfs.
+pub(crate) fn inode_counts(path: &Path) -> io::Result<Option<InodeCounts>> {
+    let found = rustix::fs::statvfs(path)?;
+    let counts = InodeCounts {
+        free: found.f_favail,
+        total: found.f_files,
+    };
+    // Network file systems report an unknown count as -1, or as more than the total.
+    Ok((counts.total > 0 && counts.free <= counts.total).then_some(counts))
+}
+
+/// Whether an operation failed for lack of blocks or inodes.
+pub fn is_out_of_space(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
+}
+
 /// The file system type that `statfs` reports for tmpfs.
 const TMPFS_MAGIC: i64 = 0x0102_1994;
 

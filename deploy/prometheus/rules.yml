@@ -34,7 +34,7 @@ groups:
         expr: mcp_v8_disk_level > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} is low on disk space"
+          summary: "{{ $labels.instance }} is low on disk space or inodes"
           description: "While this node is the leader, writes are rejected with 507. Free some space; the node recovers automatically."
       - alert: McpV8DiskFilling
         expr: mcp_v8_disk_full_seconds < 7 * 86400

@@ -132,6 +132,9 @@ struct MemberStatusBody {
     disk: String,
     /// The free space in its data directory, in bytes.
     disk_free_bytes: u64,
+    /// The free inodes in its data directory; omitted if the file system reports no count.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    disk_free_inodes: Option<u64>,
     /// The trend of the disk; omitted shortly after a start.
     #[serde(skip_serializing_if = "Option::is_none")]
     disk_forecast: Option<crate::wire::diagnosis::DiskForecastBody>,
@@ -280,6 +283,7 @@ async fn member_body(
         disk: it.disk.clone(),
         disk_forecast: it.disk_forecast.as_ref().map(Into::into),
         disk_free_bytes: it.disk_free_bytes,
+        disk_free_inodes: it.disk_free_inodes,
         stored_bytes: it.log_bytes + it.state_bytes,
         executions_running: it.executions_running,
         executions_queued: it.executions_queued,

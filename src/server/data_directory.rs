@@ -6,7 +6,9 @@ use common::config::{Config, default_directory, is_own_directory, temporary_dire
 use common::util::error_chain::error_chain;
 use tokio::net::UnixListener;
 
-use super::directory_lock::{DirectoryLock, DirectoryLockError, LockHolder, LockOutcome, prepare};
+use super::directory_lock::{
+    DirectoryLock, DirectoryLockError, LockHolder, LockOutcome, has_data, prepare,
+};
 use super::scratch::Scratch;
 
 /// A node's data directory.
@@ -53,7 +55,7 @@ impl DataDirectory {
     /// Locks the configured directory, or finds the process that owns it.
     ///
     /// If no directory is configured, a node with sessions uses this user's default directory, so that sessions survive
-    /// a restart. It falls back to a temporary directory if the default is unusable.
+    /// a restart. It falls back to a temporary directory if the default is unusable, unless its disk is only full.
     pub async fn find(config: &Config) -> anyhow::Result<DirectoryLookup> {
         if let Some(directory) = &config.cluster.directory {
             let is_new = prepare(directory)?;
@@ -64,6 +66,10 @@ impl DataDirectory {
         }
         match lock_default().await {
             Ok(claimed) => Ok(claimed.into()),
+            Err(error) if would_hide_data(&error, &default_directory()) => {
+                Err(anyhow::Error::from(error)
+                    .context("the disk of the data directory is full: free some space or inodes"))
+            }
             Err(error) => Ok(DirectoryLookup::Home(Self::temporary_fallback(&error)?)),
         }
     }
@@ -110,12 +116,26 @@ impl From<LockOutcome> for DirectoryLookup {
     }
 }
 
+/// Whether a fallback would replace the user's data with an empty directory until the disk has space again.
+fn would_hide_data(error: &DirectoryLockError, directory: &Path) -> bool {
+    error.is_out_of_space() && has_data(directory)
+}
+
 /// Locks the default data directory, falling back to a fixed path under the system's temporary directory.
 async fn lock_default() -> Result<LockOutcome, DirectoryLockError> {
     let (own, temporary) = (default_directory(), temporary_directory());
     match lock_if_owned(&own).await {
+        Err(error) if would_hide_data(&error, &own) => Err(error),
         Err(DirectoryLockError::Io { source, .. }) if own != temporary => {
-            tracing::debug!(path = %own.display(), error = %source, "can't use the default data directory");
+            if has_data(&own) {
+                tracing::warn!(
+                    path = %own.display(),
+                    error = %source,
+                    "can't use the default data directory: its sessions, tasks and tags are unavailable"
+                );
+            } else {
+                tracing::debug!(path = %own.display(), error = %source, "can't use the default data directory");
+            }
             lock_if_owned(&temporary).await
         }
         claimed => claimed,

@@ -6,7 +6,8 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cluster::files::create_directory;
+use cluster::files::{create_directory, is_out_of_space};
+use cluster::node::release_reserved_inodes;
 use cluster::unix_socket;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::Instant;
@@ -77,6 +78,20 @@ pub(super) enum DirectoryLockError {
     },
 }
 
+impl DirectoryLockError {
+    /// Whether the directory's disk has no free blocks or inodes.
+    pub fn is_out_of_space(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if is_out_of_space(source))
+    }
+}
+
+/// Whether a node has initialized the directory.
+pub(super) fn has_data(path: &Path) -> bool {
+    [DATA, "raft", "state"]
+        .iter()
+        .any(|name| path.join(name).exists())
+}
+
 impl DirectoryLock {
     /// Locks a directory that [`prepare`] has set up, or connects to the process that already owns it.
     pub async fn acquire(path: &Path, is_new: bool) -> Result<LockOutcome, DirectoryLockError> {
@@ -115,7 +130,13 @@ impl DirectoryLock {
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
-        let listener = unix_socket::bind_private(&socket).map_err(failed(&socket))?;
+        let listener = match unix_socket::bind_private(&socket) {
+            Err(error) if is_out_of_space(&error) => {
+                release_reserved_inodes(path).and_then(|()| unix_socket::bind_private(&socket))
+            }
+            bound => bound,
+        };
+        let listener = listener.map_err(failed(&socket))?;
         let written = lock
             .set_len(0)
             .and_then(|()| write!(lock, "{}", std::process::id()));

@@ -18,7 +18,8 @@ pub struct SurvivorDirectory {
     directory: Directory,
     _machine: StateMachine,
     state: StateReader,
-    log: LogStore,
+    /// `None` if the log is lost.
+    log: Option<LogStore>,
     cluster_id: ClusterId,
 }
 
@@ -38,8 +39,15 @@ impl SurvivorDirectory {
             }
         };
         let directory = Directory::open(path, None)?;
-        let log = LogStore::open(LogOptions::new(path.join("raft")))?;
-        let (machine, state) = StateMachine::open(StateOptions::new(path))?;
+        let log_path = path.join("raft");
+        let log = crate::log::exists(&log_path)?
+            .then(|| LogStore::open(LogOptions::new(log_path)))
+            .transpose()?;
+        let (machine, state) = StateMachine::open(StateOptions {
+            // Without a log, an empty state has lost everything.
+            applied_index_min: log.as_ref().map_or(Some(0), LogStore::purged_index),
+            ..StateOptions::new(path)
+        })?;
         Ok(Self {
             directory,
             _machine: machine,
@@ -82,11 +90,14 @@ impl SurvivorDirectory {
         &self,
         mut each: impl AsyncFnMut(LogChunk) -> Result<(), E>,
     ) -> Result<(), E> {
-        let (_, last) = self.log.bounds().map_err(RestoreError::from)?;
+        let Some(log) = &self.log else {
+            return Ok(());
+        };
+        let (_, last) = log.bounds().map_err(RestoreError::from)?;
         let last = last.map_or(0, |last| last.index);
         let mut next = self.state.applied().map_or(0, |applied| applied.index + 1);
         while next <= last {
-            let read = self.log.read(next..last + 1, LOG_CHUNK_BYTES).await;
+            let read = log.read(next..last + 1, LOG_CHUNK_BYTES).await;
             let read = read.map_err(RestoreError::from)?;
             let Some(chunk) = LogChunk::encode(&read) else {
                 break;
@@ -99,7 +110,9 @@ impl SurvivorDirectory {
 
     /// Closes the log and releases the directory.
     pub async fn close(self) {
-        self.log.close().await;
+        if let Some(log) = self.log {
+            log.close().await;
+        }
     }
 }
 

@@ -79,7 +79,7 @@ async fn deletion(
     now_ms: u64,
 ) -> Result<Option<Kind>, StoreError> {
     // A workspace remains until its agent is deleted, and a session until its waiting tasks have ended.
-    if !session.agent.is_empty() || !session.waiting_tasks.is_empty() {
+    if session.is_held() {
         return Ok(None);
     }
     let head = state.commit(&session.heap_id).await?;

@@ -40,17 +40,16 @@ pub enum OpenError {
         /// The byte offset of the damage.
         offset: u64,
     },
-    /// A segment that holds unpurged entries is missing.
+    /// The newest segment, or one that holds unpurged entries, is missing.
     #[error(
-        "log segment {sequence} is missing in {}: this node's data can no longer be trusted; replace \
-         the node",
-        directory.display()
+        "{} is missing from this node's log: put it back and start again, or else replace the node. If it is the \
+         only one, move its `raft` directory away and run `mcp-v8 admin unsafe-recover`, which lacks the writes of \
+         the last second before a crash",
+        segment.display()
     )]
     Missing {
-        /// The log's directory.
-        directory: PathBuf,
-        /// The missing segment's number.
-        sequence: u64,
+        /// The missing segment file.
+        segment: PathBuf,
     },
     /// A newer release wrote the segment.
     #[error("{} has format {version}, but this release only supports format {VERSION}", segment.display())]

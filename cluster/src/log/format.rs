@@ -4,7 +4,8 @@
 //! segments. A segment's header records its starting position as `base`.
 //!
 //! ```text
-//! segment       header (64 bytes), batches, zeros up to the end of the file
+//! segment       header (64 bytes), batches, end mark if another segment follows, zeros up to the end of the file
+//! end mark      "mcpv8end"  salt u64
 //! header        "mcpv8log"  version u32  crc u32 (of what follows)  sequence u64  base u64  salt u64  zeros
 //! batch         batch header (40 bytes), records, zeros up to a multiple of 8
 //! batch header  magic u32  crc u32 (of what follows)  body_bytes u64  salt u64  position u64  synced u64
@@ -14,6 +15,9 @@
 //! A batch is written with one write call and is valid only as a whole. `synced` is the position up to which the log
 //! was known to be durable when the batch was written. `salt` is random for each segment, so that user data cannot be
 //! mistaken for a batch.
+//!
+//! The end mark is written once the next segment is durable, and before that one is used. It reveals the loss of the
+//! newest segment. A reader that does not know the mark takes it for the end of the batches.
 //!
 //! | kind | payload |
 //! |---|---|
@@ -80,6 +84,11 @@ pub(super) struct SegmentHeader {
     pub(super) base: u64,
     /// A random value that is repeated in each of the segment's batch headers.
     pub(super) salt: u64,
+}
+
+/// Returns the bytes that follow the last batch of a segment that has a successor.
+pub(super) fn end_mark(header: &SegmentHeader) -> Vec<u8> {
+    [*b"mcpv8end", header.salt.to_le_bytes()].concat()
 }
 
 /// Why a segment header could not be decoded.

@@ -31,7 +31,7 @@ mod shared;
 mod writer;
 
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 
@@ -77,6 +77,12 @@ impl LogOptions {
             on_thread_start: || {},
         }
     }
+}
+
+/// Whether `directory` has a log segment. Unlike [`LogStore::open`], this creates nothing.
+pub(crate) fn exists(directory: &Path) -> Result<bool, OpenError> {
+    let is_present = directory.try_exists().map_err(during(Operation::Open));
+    Ok(is_present.map_err(at(directory))? && !segment::list(directory)?.is_empty())
 }
 
 /// A handle to an open log. Clones share the log, which closes when the last handle is dropped.
@@ -331,6 +337,12 @@ impl LogStore {
     pub fn bounds(&self) -> Result<(Option<LogId>, Option<LogId>), LogError> {
         let state = self.shared().lock_open()?;
         Ok((state.memory.purged().cloned(), state.memory.last().cloned()))
+    }
+
+    /// Returns the index of the last purged entry.
+    pub(crate) fn purged_index(&self) -> Option<u64> {
+        let memory = &self.shared().lock().memory;
+        memory.purged().map(|purged| purged.index)
     }
 
     /// Returns whether the log has never stored a vote or an entry.

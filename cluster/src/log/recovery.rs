@@ -11,6 +11,9 @@
 //! * Otherwise this is a torn tail, which was never acknowledged. The rest of the segment is zeroed and synced before
 //!   the log is used, so that an intact batch from the tail can never reappear after new batches.
 //!
+//! A missing segment is [`OpenError::Missing`], and leaves all files as they are. The next segment shows that entries
+//! before it are absent, and the end mark of the previous one shows that it was not the last.
+//!
 //! One case cannot be detected: damage to the newest batches, which no later header covers, looks like a torn tail.
 //! The writer adds such a header as soon as it is idle, so this only affects data written just before a crash, and only
 //! if the disk loses data that it reported as durable.
@@ -26,7 +29,7 @@ use bytes::Bytes;
 use super::error::{OpenError, Operation};
 use super::format::{
     BATCH_ALIGNMENT, BatchHeader, BatchParse, HeaderError, Record, SEGMENT_HEADER_BYTES,
-    SegmentHeader, parse_batch,
+    SegmentHeader, end_mark, parse_batch,
 };
 use super::replay::Replay;
 use super::segment::{self, Directory, at, during};
@@ -39,6 +42,16 @@ pub(super) struct OpenSegment {
     pub(super) file_bytes: u64,
     /// The highest entry index ever written to this segment.
     pub(super) entries_upto: Option<u64>,
+}
+
+impl OpenSegment {
+    /// Durably records that another segment follows. `offset` is the end of this one's batches.
+    pub(super) fn write_end_mark(&self, offset: u64) -> Result<(), segment::Failure> {
+        self.file
+            .write_all_at(&end_mark(&self.header), offset)
+            .map_err(during(Operation::Write))?;
+        self.file.sync_data().map_err(during(Operation::Sync))
+    }
 }
 
 /// The result of recovery.
@@ -76,7 +89,13 @@ pub(super) fn load(path: &Path, sequence: u64) -> Result<(SegmentHeader, Bytes),
 pub(super) fn recover(directory: &Directory) -> Result<RecoveredLog, OpenError> {
     let in_directory = at(directory.path());
     directory.remove_unfinished().map_err(&in_directory)?;
-    let sequences = live_segments(directory)?;
+    let all = segment::list(directory.path())?;
+    let (obsolete, sequences) = split_at_last_gap(&all);
+    let missing = |sequence| OpenError::Missing {
+        segment: directory.segment_path(sequence),
+    };
+    // The segments that have a successor but no end mark, as after a crash, with the offsets of their ends.
+    let mut unmarked = Vec::new();
     let mut recovered = RecoveredLog {
         replay: Replay::default(),
         segments: Vec::new(),
@@ -107,7 +126,13 @@ pub(super) fn recover(directory: &Directory) -> Result<RecoveredLog, OpenError> 
             return Err(corrupt(offset));
         }
         let file = segment::open(&path, true)?;
-        if nth + 1 == sequences.len() {
+        let rest = data.get(offset as usize..).unwrap_or_default();
+        let has_end_mark = rest.starts_with(&end_mark(&header));
+        if nth + 1 < sequences.len() {
+            unmarked.extend((!has_end_mark).then_some((nth, offset)));
+        } else if has_end_mark {
+            return Err(missing(sequence + 1));
+        } else {
             let torn = torn_bytes(&data, offset);
             if was_synced(&header, &data, offset..offset + torn) {
                 return Err(corrupt(offset));
@@ -129,30 +154,31 @@ pub(super) fn recover(directory: &Directory) -> Result<RecoveredLog, OpenError> 
         });
     }
     if recovered.replay.lacks_entries() {
-        return Err(OpenError::Missing {
-            directory: directory.path().to_owned(),
-            sequence: sequences.first().map_or(1, |first| first - 1),
-        });
+        return Err(missing(sequences.first().map_or(1, |first| first - 1)));
     }
+    for &sequence in obsolete {
+        directory
+            .remove(sequence)
+            .map_err(at(&directory.segment_path(sequence)))?;
+    }
+    // An end mark must not become durable before the name of the next segment.
     directory.sync().map_err(&in_directory)?;
+    for (nth, offset) in unmarked {
+        let held = &recovered.segments[nth];
+        held.write_end_mark(offset)
+            .map_err(at(&directory.segment_path(held.header.sequence)))?;
+    }
     Ok(recovered)
 }
 
-/// Returns the numbers of the live segments, and deletes those before a gap. Segments are deleted oldest first, but a
-/// crash can undo an older deletion and not a newer one, so everything before a gap was meant to be deleted.
-fn live_segments(directory: &Directory) -> Result<Vec<u64>, OpenError> {
-    let mut sequences = segment::list(directory.path())?;
-    let holes = sequences
+/// Separates the segments before a gap from the live ones. Segments are deleted oldest first, but a crash can undo an
+/// older deletion and not a newer one. The gap may also be a lost file, so only the replay can show that the segments
+/// before it are obsolete.
+fn split_at_last_gap(sequences: &[u64]) -> (&[u64], &[u64]) {
+    let gap = sequences
         .windows(2)
         .rposition(|pair| pair[0] + 1 != pair[1]);
-    if let Some(hole) = holes {
-        for sequence in sequences.drain(..=hole) {
-            directory
-                .remove(sequence)
-                .map_err(at(&directory.segment_path(sequence)))?;
-        }
-    }
-    Ok(sequences)
+    sequences.split_at(gap.map_or(0, |before| before + 1))
 }
 
 /// Replays a segment's intact batches. Returns their end offset and the highest entry index, or fails with the offset

@@ -375,6 +375,9 @@ impl Writer {
         let least = offset + batch_bytes + 2 * BATCH_HEADER_BYTES as u64;
         let file_bytes = self.segment_bytes.max(least);
         let file = self.directory.create(&header, &start, file_bytes)?;
+        if let Some(previous) = self.segments.back() {
+            previous.write_end_mark(self.offset)?;
+        }
         let held = OpenSegment {
             header,
             file,

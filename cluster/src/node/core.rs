@@ -255,6 +255,8 @@ impl Core {
             log_bytes: self.log.disk_bytes(),
             state_bytes: self.state.state_bytes(),
             disk_free_bytes: self.disk.free(),
+            disk_free_inodes: self.disk.free_inodes(),
+            disk_lacks_inodes: self.disk.lacks_inodes(),
             disk: self.disk.level(),
             unreachable: self.connectivity.unreachable(Instant::now()),
             isolated: *self.connectivity.isolated.borrow(),

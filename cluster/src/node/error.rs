@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use super::phase::Failure;
 use crate::membership::DirectoryError;
 
 /// Why a node can't start.
@@ -13,6 +14,9 @@ pub enum StartError {
     /// The Raft log cannot be opened.
     #[error(transparent)]
     Log(#[from] crate::log::OpenError),
+    /// The data directory lacks something without which the node must not run.
+    #[error(transparent)]
+    Failure(#[from] Failure),
     /// The state cannot be opened.
     #[error(transparent)]
     State(#[from] crate::state::OpenError),

@@ -11,6 +11,7 @@ use super::disk::forecast::forecast_loop;
 use super::disk::monitor::disk_loop;
 use super::disk::scrub::scrub_loop;
 use super::disk::snapshots::snapshot_loop;
+use super::expiry::{expiry_loop, idle_loop};
 use super::health::locator::locator_loop;
 use super::health::membership_check::membership_check_loop;
 use super::health::probe::probe_loop;
@@ -22,14 +23,14 @@ use super::registration::{is_engine_outdated, register_incarnation};
 use super::task_loop::{propose_all, rewind_loop, task_loop};
 use super::writes::propose::Writer;
 use crate::erased::spawn_blocking;
-use crate::leader::{IdleSessions, Retention};
+use crate::leader::Retention;
 use crate::membership::{absence_loop, finish_joint_consensus_loop};
 use crate::peers::Purpose;
 use crate::proto::command::Kind;
 use crate::proto::peer_client::PeerClient;
+use crate::proto::reply::Outcome;
 use crate::proto::report_reply::Standing;
 use crate::proto::{NodeDown, PromoteRequest, ReportRequest};
-use crate::state::StoreError;
 use crate::types::Member;
 
 /// Timeout for one proposal, after which a loop reevaluates what to do.
@@ -39,11 +40,7 @@ const BEATS_PER_LEASE: u32 = 5;
 /// Lower and upper bound on the interval between garbage collections.
 const GARBAGE_PERIOD_MIN: Duration = Duration::from_millis(200);
 const GARBAGE_PERIOD_MAX: Duration = Duration::from_secs(60);
-/// Maximum interval between scans for idle sessions.
-const IDLE_PERIOD_MAX: Duration = Duration::from_secs(3600);
-/// Interval between checks of the sessions' own idle timeouts.
-const EXPIRY_PERIOD: Duration = Duration::from_secs(1);
-/// Maximum number of garbage collection rounds per interval.
+/// Maximum number of garbage collection rounds before the surplus of finished tasks is removed.
 const GARBAGE_ROUNDS_MAX: u32 = 100;
 /// Delay before a failed call is retried.
 pub(super) const RETRY: Duration = Duration::from_millis(300);
@@ -293,7 +290,7 @@ async fn garbage_loop(core: Arc<Core>) {
                     .await
                 {
                     Ok(committed) => {
-                        has_removed |= !matches!(committed.reply.outcome, Some(crate::proto::reply::Outcome::Expired(expired)) if expired.count == 0);
+                        has_removed |= matches!(committed.reply.outcome, Some(Outcome::Expired(expired)) if expired.count > 0);
                     }
                     Err(error) => tracing::warn!(%error, "garbage collection failed; will retry"),
                 }
@@ -304,6 +301,10 @@ async fn garbage_loop(core: Arc<Core>) {
             }
             rounds += 1;
         }
+        // A pause would limit collection to a lower rate than that of the writes.
+        if rounds == GARBAGE_ROUNDS_MAX {
+            beat.reset_immediately();
+        }
         if member.leader.is_local() {
             match retention.surplus(&core.state).await {
                 Ok(commands) => propose_all(&core, commands).await,
@@ -311,92 +312,6 @@ async fn garbage_loop(core: Arc<Core>) {
             }
         }
     }
-}
-
-/// On the leader, deletes sessions whose own idle timeout has passed.
-async fn expiry_loop(core: Arc<Core>) {
-    let member = core.member.get().expect("the node is a member");
-    let started = Instant::now();
-    loop {
-        tokio::time::sleep(EXPIRY_PERIOD).await;
-        if member.leader.is_local()
-            && let Err(error) = expire_sessions(&core, member, started.elapsed()).await
-        {
-            tracing::warn!(%error, "cannot scan for expired sessions");
-        }
-    }
-}
-
-async fn expire_sessions(
-    core: &Core,
-    member: &MemberParts,
-    uptime: Duration,
-) -> Result<(), StoreError> {
-    let now_ms = core.clocks.expiry_time_ms();
-    for name in core.state.expired_sessions(now_ms).await? {
-        if !member.leader.is_local() {
-            break;
-        }
-        if let Some(command) =
-            IdleSessions::expire(&core.state, &core.liveness, &name, uptime, now_ms).await?
-        {
-            delete_idle_session(core, command).await;
-        }
-    }
-    Ok(())
-}
-
-async fn delete_idle_session(core: &Core, command: Kind) {
-    let deadline = Instant::now() + PROPOSAL_TIMEOUT;
-    match Box::pin(core.propose(command, Writer::default(), deadline)).await {
-        Ok(_) => tracing::info!("deleted an idle session"),
-        Err(error) => tracing::warn!(%error, "cannot delete an idle session; will retry"),
-    }
-}
-
-/// On the leader, deletes sessions that have been unused for longer than `idle`.
-async fn idle_loop(core: Arc<Core>, idle: Duration) {
-    let member = core.member.get().expect("the node is a member");
-    let mut beat = tokio::time::interval((idle / 4).clamp(GARBAGE_PERIOD_MIN, IDLE_PERIOD_MAX));
-    beat.reset();
-    beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        beat.tick().await;
-        if !member.leader.is_local() || record_idle_check(&core, beat.period()).await.is_none() {
-            continue;
-        }
-        let mut sessions = IdleSessions::new(idle);
-        while member.leader.is_local() {
-            let due = match sessions
-                .due(&core.state, &core.liveness, core.clocks.expiry_time_ms())
-                .await
-            {
-                Ok(Some(due)) => due,
-                Ok(None) => break,
-                Err(error) => {
-                    tracing::warn!(%error, "cannot scan for idle sessions");
-                    break;
-                }
-            };
-            for kind in due {
-                delete_idle_session(&core, kind).await;
-            }
-        }
-    }
-}
-
-/// Records the time of this check and any outage before it. Returns once this node has applied that.
-async fn record_idle_check(core: &Core, period: Duration) -> Option<()> {
-    let mut downtime = crate::leader::Downtime::read(&core.state).await.ok()?;
-    downtime.record_check(crate::clock::now_ms(), period);
-    let deadline = Instant::now() + PROPOSAL_TIMEOUT;
-    let committed = Box::pin(core.propose(downtime.to_command(), Writer::default(), deadline))
-        .await
-        .ok()?;
-    core.state
-        .wait_applied(committed.index, deadline)
-        .await
-        .then_some(())
 }
 
 /// Keeps the peer addresses in sync with the node records and the Raft membership.

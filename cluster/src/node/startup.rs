@@ -19,7 +19,7 @@ use super::health::clocks::ClockMonitor;
 use super::health::connectivity::Connectivity;
 use super::health::locator::ProbeOrigins;
 use super::health::old_copy::{extent, old_copy_loop};
-use super::health::own_log::require_log;
+use super::health::own_log::{require_log, require_log_files};
 use super::leadership::leader::LeaderWatch;
 use super::member_loops;
 use super::options::Options;
@@ -81,6 +81,7 @@ impl Cluster {
             if rejoins {
                 directory.reset_if_removed()?;
             }
+            require_log_files(&directory)?;
             release_reserve_if_full(directory.path(), free_min, segment_bytes);
             directory.set_role(compute)?;
             let incarnation = directory.begin_incarnation(now_ms())?;
@@ -92,6 +93,7 @@ impl Cluster {
             })?;
             let state = StateMachine::open(StateOptions {
                 disk_free_min: snapshots_leave,
+                applied_index_min: log.purged_index(),
                 ..StateOptions::new(&path)
             })?;
             Ok::<_, StartError>((directory, incarnation, log, state))

@@ -46,6 +46,10 @@ pub struct Status {
     pub state_bytes: u64,
     /// Free bytes on the disk of the data directory.
     pub disk_free_bytes: u64,
+    /// Free inodes on that disk, or `None` if its file system reports no count.
+    pub disk_free_inodes: Option<u64>,
+    /// Whether the inodes alone make the disk low or full.
+    pub disk_lacks_inodes: bool,
     /// Whether the free space is sufficient, low or exhausted.
     pub disk: DiskLevel,
     /// The voters that the node cannot connect to.

@@ -233,11 +233,15 @@ impl SnapshotBuilder {
             let shared = shared()?;
             match blocking(move || shared.take_snapshot(needed)).await {
                 Err(StoreError::NoRoom { needed_bytes }) => needed = needed_bytes,
+                Err(StoreError::NoInodes) => {}
                 taken => return taken,
             }
             if !waits {
                 let needed_mb = needed >> 20;
-                tracing::warn!(needed_mb, "snapshot is waiting for free disk space");
+                tracing::warn!(
+                    needed_mb,
+                    "snapshot is waiting for free disk space or inodes"
+                );
                 waits = true;
             }
             tokio::time::sleep(DISK_SPACE_POLL_PERIOD).await;

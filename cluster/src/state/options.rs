@@ -24,6 +24,9 @@ pub struct StateOptions {
     pub merge_delay: Duration,
     /// Highest supported feature level. Commands and states above it are rejected.
     pub level: u32,
+    /// The index that the state must have applied, because the log no longer has the entries up to it. An older or
+    /// missing state is rebuilt from the snapshot.
+    pub applied_index_min: Option<u64>,
 }
 
 impl StateOptions {
@@ -39,6 +42,7 @@ impl StateOptions {
             // the delay are never written.
             merge_delay: Duration::from_secs(1),
             level: LEVEL,
+            applied_index_min: None,
         }
     }
 }

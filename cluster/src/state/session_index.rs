@@ -91,6 +91,7 @@ struct IndexedSession {
     position: SessionMatch,
     lowercase_text: String,
     labels: BTreeMap<String, String>,
+    /// 0 if the session has no timeout of its own, or is in use.
     idle_secs: u64,
 }
 
@@ -142,6 +143,11 @@ impl SessionIndex {
         for (label, value) in &record.labels {
             text.extend([" ", label.as_str(), "=", value.as_str()]);
         }
+        let idle_secs = if record.is_held() {
+            0
+        } else {
+            record.idle_secs
+        };
         let session = IndexedSession {
             lowercase_text: text.to_lowercase(),
             position: SessionMatch {
@@ -149,14 +155,15 @@ impl SessionIndex {
                 used_ms: record.last_used_ms(head.as_ref()),
             },
             labels: record.labels,
-            idle_secs: record.idle_secs,
+            idle_secs,
         };
         self.0.insert(key, session);
         Ok(())
     }
 
-    /// Returns the names of up to `limit` sessions whose own idle timeout has passed.
-    pub fn expired(&self, now_ms: u64, limit: usize) -> Vec<Name> {
+    /// Returns the names of the sessions whose own idle timeout has passed. The list has no limit but the size of this
+    /// index, because the caller may have to skip any number of them.
+    pub fn expired(&self, now_ms: u64) -> Vec<Name> {
         self.0
             .values()
             .filter(|session| {
@@ -164,7 +171,6 @@ impl SessionIndex {
                 session.idle_secs > 0 && unused_ms > session.idle_secs.saturating_mul(1000)
             })
             .map(|session| session.position.name.clone())
-            .take(limit)
             .collect()
     }
 
@@ -207,6 +213,11 @@ impl SessionIndex {
 }
 
 impl SessionRecord {
+    /// Whether an agent or a waiting task keeps the session from expiring.
+    pub(crate) fn is_held(&self) -> bool {
+        !self.agent.is_empty() || !self.waiting_tasks.is_empty()
+    }
+
     /// The time of the session's creation or its latest claim, reset or run, whichever is last. `head` is the commit
     /// of its heap.
     pub fn last_used_ms(&self, head: Option<&CommitRecord>) -> u64 {

@@ -33,9 +33,15 @@ const ROW_BYTES_MAX: u32 = 1 << 20;
 /// Size of each write to the file, in bytes.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// Writes a snapshot of the paused state. Fails with `NoRoom` if the disk has too little free space.
+/// Writes a snapshot of the paused state. Fails with `NoRoom` or `NoInodes` if the disk has too little free space.
 pub(super) fn write(paused: &PausedState, into: &Snapshots) -> Result<SnapshotFile, StoreError> {
-    let mut writer = SnapshotWriter::create(into.path())?;
+    let mut writer = SnapshotWriter::create(into.path()).map_err(|error| {
+        if crate::files::is_out_of_space(&error) {
+            StoreError::NoInodes
+        } else {
+            error.into()
+        }
+    })?;
     write_parts(paused, |part| {
         // Never fill the disk: the log needs the remaining space.
         into.require_free_space(part.len() as u64)?;

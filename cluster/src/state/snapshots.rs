@@ -27,16 +27,13 @@ pub(super) struct Snapshots {
 }
 
 impl Snapshots {
-    /// Opens or creates the directory, and adopts the newest snapshot that is not ahead of `applied`. New snapshots
-    /// must leave `disk_free_min` bytes free on the disk.
-    pub fn open(
-        path: PathBuf,
-        disk_free_min: u64,
-        applied: Option<LogId>,
-    ) -> Result<Self, StoreError> {
-        create_directory(&path)?;
-        let mut last: Option<Snapshot> = None;
-        for entry in fs::read_dir(&path)? {
+    /// Returns the snapshots that a previous process has left, oldest first, and deletes its unfinished files.
+    pub fn list(directory: &Path) -> Result<Vec<Snapshot>, StoreError> {
+        let mut snapshots = Vec::new();
+        if !directory.try_exists()? {
+            return Ok(snapshots);
+        }
+        for entry in fs::read_dir(directory)? {
             let entry = entry?;
             if !entry
                 .file_name()
@@ -46,29 +43,39 @@ impl Snapshots {
                 continue;
             }
             let path = entry.path();
-            let Some(found) = find(&path) else {
-                // A previous process left this file unfinished.
-                let _ = fs::remove_file(&path);
-                continue;
-            };
-            let position = found.meta.last_log_id;
-            // A snapshot that was received but not installed is ahead of the state. Dropping one deletes its file.
-            if position <= applied
-                && last
-                    .as_ref()
-                    .is_none_or(|it| it.meta.last_log_id < position)
-            {
-                last = Some(found);
+            match find(&path) {
+                Some(found) => {
+                    // If the state cannot be opened, this file may be the only copy of its rows.
+                    found.snapshot.set_retained(true);
+                    snapshots.push(found);
+                }
+                None => drop(fs::remove_file(&path)),
             }
         }
-        if let Some(last) = &last {
-            last.snapshot.set_retained(true);
-        }
+        snapshots.sort_by_key(|found| found.meta.last_log_id);
+        Ok(snapshots)
+    }
+
+    /// Opens or creates the directory. New snapshots must leave `disk_free_min` bytes free on the disk.
+    pub fn open(path: PathBuf, disk_free_min: u64) -> Result<Self, StoreError> {
+        create_directory(&path)?;
         Ok(Self {
             path,
             disk_free_min,
-            current: Mutex::new(last),
+            current: Mutex::new(None),
         })
+    }
+
+    /// Adopts the newest of the snapshots from [`Self::list`] that is not ahead of `applied`, and deletes the others.
+    /// A snapshot that was received but not installed is ahead of the state.
+    pub fn adopt(&self, listed: Vec<Snapshot>, applied: Option<LogId>) {
+        for found in listed {
+            if found.meta.last_log_id <= applied {
+                forget(self.lock().replace(found));
+            } else {
+                forget(Some(found));
+            }
+        }
     }
 
     /// Returns the directory's path.

@@ -1,5 +1,6 @@
 //! The integration tests of the cluster crate, built as one binary.
 
+mod expiry;
 mod forming;
 mod node;
 mod power_loss;

@@ -4,7 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use cluster::node::{Cluster, Failure, Options, Phase, Writer};
+use cluster::log::{self, LogOptions, LogStore};
+use cluster::membership::DirectoryError;
+use cluster::names::Name;
+use cluster::node::{Cluster, Failure, Options, Phase, StartError, Writer};
 use cluster::peers::Purpose;
 use cluster::proto::command::Kind;
 use cluster::proto::raft_client::RaftClient;
@@ -19,7 +22,7 @@ async fn start(directory: &Path) -> Cluster {
     start_with(Options::single(directory.to_owned())).await
 }
 
-async fn start_with(options: Options) -> Cluster {
+pub async fn start_with(options: Options) -> Cluster {
     let deadline = Instant::now() + TIMEOUT;
     let mut tick = tokio::time::interval(Duration::from_millis(20));
     loop {
@@ -29,6 +32,23 @@ async fn start_with(options: Options) -> Cluster {
             // The previous incarnation's threads keep the database locked briefly.
             Err(error) if Instant::now() < deadline => println!("retrying the start: {error:?}"),
             Err(error) => panic!("the node did not start: {error:?}"),
+        }
+    }
+}
+
+/// Returns why the node does not start, once the previous incarnation has released its locks.
+async fn refusal(directory: &Path) -> StartError {
+    let deadline = Instant::now() + TIMEOUT;
+    let mut tick = tokio::time::interval(Duration::from_millis(20));
+    loop {
+        tick.tick().await;
+        match Cluster::start(Options::single(directory.to_owned())).await {
+            Ok(_) => panic!("the node started"),
+            Err(
+                StartError::Directory(DirectoryError::InUse { .. })
+                | StartError::Log(log::OpenError::InUse { .. }),
+            ) if Instant::now() < deadline => {}
+            Err(error) => return error,
         }
     }
 }
@@ -132,7 +152,17 @@ async fn lost_log_fails_with_remedy() {
     drop(node);
     assert_eq!(read()["standing"]["log_begun"], true);
 
-    fs::remove_dir_all(directory.path().join("raft")).unwrap();
+    let log = directory.path().join("raft");
+    fs::remove_dir_all(&log).unwrap();
+    let refused = refusal(directory.path()).await;
+    assert!(
+        matches!(refused, StartError::Failure(Failure::LogLost { .. })),
+        "{refused}"
+    );
+    assert!(!log.exists(), "a new log would conflict with the lost one");
+
+    // An older version has replaced the log with an empty one.
+    LogStore::open(LogOptions::new(log)).unwrap().close().await;
     // The second start must fail in the same way.
     for _ in 0..2 {
         let node = start(directory.path()).await;
@@ -150,6 +180,35 @@ async fn lost_log_fails_with_remedy() {
         assert!(failure.to_string().contains("members replace"), "{failure}");
         node.shutdown().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lost_state_is_rebuilt_from_the_snapshot_and_the_log() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name);
+    let node = start(directory.path()).await;
+    put(&node, "in-snapshot".to_owned(), 1).await;
+    let deadline = Instant::now() + TIMEOUT;
+    node.snapshot(deadline).await.unwrap();
+    node.purge(deadline).await.unwrap();
+    put(&node, "in-log".to_owned(), 1).await;
+    node.shutdown().await;
+    drop(node);
+
+    fs::rename(path("state"), path("old-state")).unwrap();
+    fs::rename(path("snapshots"), path("old-snapshots")).unwrap();
+    let refused = refusal(directory.path()).await.to_string();
+    assert!(refused.contains("put it back"), "{refused}");
+    assert!(!path("state").exists());
+
+    fs::rename(path("old-snapshots"), path("snapshots")).unwrap();
+    let node = start(directory.path()).await;
+    write(&node).await;
+    let state = node.linearizable(Instant::now() + TIMEOUT).await.unwrap();
+    let tags = state.tags(&Name::from_stored(""), None, 10).await.unwrap();
+    let names: Vec<_> = tags.rows.iter().map(|tag| tag.name.as_str()).collect();
+    assert_eq!(names, ["in-log", "in-snapshot", "kept"]);
+    node.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -84,6 +84,8 @@ struct NodeRow {
     executions_queued: u64,
     proposals_open: u64,
     disk_free_bytes: u64,
+    /// `None` if the file system reports no count.
+    disk_free_inodes: Option<u64>,
     disk: String,
     disk_forecast: Option<crate::wire::diagnosis::DiskForecastBody>,
     /// The ids of the voters that the node cannot connect to.
@@ -228,6 +230,7 @@ fn row(answer: &NodeStatusReply) -> NodeRow {
         executions_queued: answer.executions_queued,
         proposals_open: answer.proposals_open,
         disk_free_bytes: answer.disk_free_bytes,
+        disk_free_inodes: answer.disk_free_inodes,
         disk: answer.disk.clone(),
         disk_forecast: answer.disk_forecast.as_ref().map(Into::into),
         unreachable: answer.unreachable.clone(),
@@ -285,6 +288,7 @@ fn table(status: &ClusterStatus) -> String {
         "FREE MIB",
         "RUNNING",
         "QUEUED",
+        "FREE INODES",
     ];
     let mib = |bytes: u64| format!("{:.1}", bytes as f64 / f64::from(1 << 20));
     let rows: Vec<_> = status
@@ -316,6 +320,8 @@ fn table(status: &ClusterStatus) -> String {
                 mib(node.disk_free_bytes),
                 node.executions_running.to_string(),
                 node.executions_queued.to_string(),
+                node.disk_free_inodes
+                    .map_or_else(|| "-".to_owned(), |count| count.to_string()),
             ]
         })
         .collect();

@@ -50,6 +50,8 @@ pub fn node_status(status: &NodeStatus) -> NodeStatusReply {
         members: status.members.iter().map(member).collect(),
         joint: status.joint,
         disk_free_bytes: status.disk_free_bytes,
+        disk_free_inodes: status.disk_free_inodes,
+        disk_lacks_inodes: status.disk_lacks_inodes,
         disk: status.disk.as_str().to_owned(),
         unreachable: status.unreachable.iter().copied().collect(),
         isolated: status.isolated,
@@ -98,9 +100,9 @@ pub fn maintenance(error: &MaintenanceError) -> Status {
     let text = error.to_string();
     match error {
         MaintenanceError::NotMember | MaintenanceError::Stopped => Status::unavailable(text),
-        MaintenanceError::NoSnapshot | MaintenanceError::NoRoom { .. } => {
-            Status::failed_precondition(text)
-        }
+        MaintenanceError::NoSnapshot
+        | MaintenanceError::NoRoom { .. }
+        | MaintenanceError::NoInodes { .. } => Status::failed_precondition(text),
         MaintenanceError::State(_) => Status::internal(text),
         MaintenanceError::TimedOut => Status::deadline_exceeded(text),
     }

@@ -11,10 +11,12 @@ const YEAR_SECS: u64 = 365 * 86_400;
 /// The trend of a node's disk over the last six hours.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct DiskForecastBody {
-    /// Time until writes are refused; `null` unless the free space is shrinking.
+    /// Time until writes are refused; `null` unless the free bytes or inodes are shrinking.
     full_in_secs: Option<u64>,
     /// Growth of the used space, including that of other programs.
     bytes_per_hour: i64,
+    /// Growth of the used inodes; `null` if the file system reports no count.
+    inodes_per_hour: Option<i64>,
     /// The largest parts of the data directory.
     largest_parts: Vec<DiskUser>,
     /// The largest sessions; only on the leader, and with less than 30 days left.
@@ -35,6 +37,11 @@ struct DiskUser {
 impl From<&DiskForecast> for DiskForecastBody {
     fn from(forecast: &DiskForecast) -> Self {
         let mut summary = match forecast.full_in_secs {
+            Some(secs @ ..YEAR_SECS) if forecast.inodes_low_in_secs == Some(secs) => format!(
+                "full in {} at {} inodes per hour",
+                rough_duration(secs),
+                forecast.inodes_per_hour()
+            ),
             Some(secs @ ..YEAR_SECS) => format!(
                 "full in {} at {} MiB per hour",
                 rough_duration(secs),
@@ -61,6 +68,7 @@ impl From<&DiskForecast> for DiskForecastBody {
         Self {
             full_in_secs: forecast.full_in_secs,
             bytes_per_hour: forecast.bytes_per_hour,
+            inodes_per_hour: forecast.inodes_per_hour,
             largest_parts: forecast.largest_parts.iter().map(to_user).collect(),
             largest_sessions: forecast.largest_sessions.iter().map(to_user).collect(),
             summary,

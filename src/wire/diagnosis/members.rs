@@ -192,9 +192,18 @@ fn low_disk(status: &NodeStatusReply) -> Option<ClusterProblem> {
         _ => return None,
     };
     let free_mb = status.disk_free_bytes >> 20;
-    Some(DISK_LOW.in_cluster(format!(
-        "the disk of {name} is {disk}, with {free_mb} MiB free, so {effect}"
-    )))
+    if !status.disk_lacks_inodes {
+        return Some(DISK_LOW.in_cluster(format!(
+            "the disk of {name} is {disk}, with {free_mb} MiB free, so {effect}"
+        )));
+    }
+    let mut problem = DISK_LOW.in_cluster(format!(
+        "the disk of {name} is {disk}, with {} inodes and {free_mb} MiB free, so {effect}",
+        status.disk_free_inodes()
+    ));
+    problem.remedy = "each file takes an inode (see `df -i`): delete other programs' files, or delete sessions and run \
+                      `mcp-v8 admin reclaim`, or enlarge the file system".to_owned();
+    Some(problem)
 }
 
 fn failing_bucket(status: &NodeStatusReply) -> Option<ClusterProblem> {

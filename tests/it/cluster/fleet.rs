@@ -333,6 +333,13 @@ impl Fleet {
         asked.is_ok_and(|reply| reply.status() == StatusCode::OK)
     }
 
+    /// Whether a launched node's process has ended.
+    pub fn has_exited(&mut self, index: usize) -> bool {
+        let child = self.members[index].child.as_mut();
+        let status = child.expect("the node was launched").try_wait();
+        status.expect("the node is a child process").is_some()
+    }
+
     /// Kills a node with SIGKILL to simulate a crash.
     pub fn kill(&mut self, index: usize) {
         let mut child = self.members[index]

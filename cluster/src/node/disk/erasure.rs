@@ -39,6 +39,9 @@ impl Cluster {
 }
 
 fn require_space(core: &Core, needed_bytes: u64) -> Result<(), MaintenanceError> {
+    if let Some(free_inodes) = core.disk.0.inodes.exhausted() {
+        return Err(MaintenanceError::NoInodes { free_inodes });
+    }
     if core.disk.can_take(needed_bytes) {
         return Ok(());
     }

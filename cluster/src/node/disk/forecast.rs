@@ -1,4 +1,4 @@
-//! Projects when the disk will be low, from the trend of its free space, and finds what occupies it.
+//! Projects when the disk will be low, from the trends of its free bytes and inodes, and finds what occupies it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,6 +16,8 @@ const SAMPLES_MAX: usize = 4320;
 const USAGE_PERIOD_MAX: Duration = Duration::from_secs(3600);
 /// The leader scans the state for the largest sessions only if less time than this is left.
 const SESSIONS_SECS_MAX: u64 = 30 * 86_400;
+/// A slower use of inodes counts as none.
+const INODES_PER_SEC_MIN: f64 = 1.0 / 3600.0;
 const LISTED_MAX: usize = 3;
 
 impl Cluster {
@@ -28,24 +30,30 @@ impl Cluster {
 /// Updates the forecast until the node stops.
 pub(in crate::node) async fn forecast_loop(core: Arc<Core>) {
     let started = Instant::now();
-    let mut samples = VecDeque::new();
+    let mut bytes = Trend::default();
+    let mut inodes = Trend::default();
     let mut usage = DiskUsageReply::default();
     let mut usage_due = started;
     let mut erasures = core.state.watch_erasures();
     loop {
         tokio::time::sleep(SAMPLE_PERIOD).await;
-        if samples.len() == SAMPLES_MAX {
-            samples.pop_front();
-        }
         let free_bytes = core.disk.free();
-        samples.push_back((started.elapsed().as_secs_f64(), free_bytes as f64));
-        if samples.len() < SAMPLES_MIN {
+        let measured = core.disk.0.inodes.last();
+        let inodes_per_sec = measured.and_then(|last| inodes.record(started.elapsed(), last.free));
+        let Some(bytes_per_sec) = bytes.record(started.elapsed(), free_bytes) else {
             continue;
-        }
-        let bytes_per_sec = -slope(&samples);
+        };
         let usable_bytes = free_bytes.saturating_sub(core.disk.0.bounds.0);
-        let full_in_secs =
+        let bytes_low_in_secs =
             (bytes_per_sec >= 1.0).then(|| (usable_bytes as f64 / bytes_per_sec) as u64);
+        let inodes_low_in_secs = inodes_per_sec
+            .filter(|rate| *rate >= INODES_PER_SEC_MIN)
+            .zip(measured)
+            .map(|(rate, last)| (last.free.saturating_sub(last.low_below) as f64 / rate) as u64);
+        let full_in_secs = bytes_low_in_secs
+            .into_iter()
+            .chain(inodes_low_in_secs)
+            .min();
         if Instant::now() >= usage_due {
             usage_due = Instant::now() + started.elapsed().min(USAGE_PERIOD_MAX);
             let is_leader = core
@@ -65,10 +73,27 @@ pub(in crate::node) async fn forecast_loop(core: Arc<Core>) {
         }
         core.disk.0.forecast.send_replace(Some(DiskForecast {
             full_in_secs,
+            inodes_low_in_secs,
+            inodes_per_hour: inodes_per_sec.map(|rate| (rate * 3600.0) as i64),
             bytes_per_hour: (bytes_per_sec * 3600.0) as i64,
             largest_parts: largest(&usage.files),
             largest_sessions: largest(&usage.sessions),
         }));
+    }
+}
+
+/// The recent samples of a free amount, each with its time in seconds.
+#[derive(Default)]
+struct Trend(VecDeque<(f64, f64)>);
+
+impl Trend {
+    /// Adds a sample. Returns how much is used up per second, once there are enough samples.
+    fn record(&mut self, time: Duration, free: u64) -> Option<f64> {
+        if self.0.len() == SAMPLES_MAX {
+            self.0.pop_front();
+        }
+        self.0.push_back((time.as_secs_f64(), free as f64));
+        (self.0.len() >= SAMPLES_MIN).then(|| -slope(&self.0))
     }
 }
 

@@ -36,6 +36,15 @@ pub enum MaintenanceError {
         /// The free disk space.
         free_bytes: u64,
     },
+    /// The disk has too few inodes for the files of a second copy of the state.
+    #[error(
+        "compaction needs new files, but the disk has only {free_inodes} inodes free: delete files, or run \
+         `mcp-v8 admin reclaim`"
+    )]
+    NoInodes {
+        /// The free inodes.
+        free_inodes: u64,
+    },
     /// Compaction failed and left the state unchanged.
     #[error("cannot compact the state: {0}")]
     State(#[from] StoreError),
@@ -182,6 +191,9 @@ impl Cluster {
     pub async fn compact(&self) -> Result<CompactionStats, MaintenanceError> {
         let core = self.core();
         let (needed_bytes, free_bytes) = (core.state.state_bytes(), core.disk.free());
+        if let Some(free_inodes) = core.disk.free_inodes().filter(|_| core.disk.lacks_inodes()) {
+            return Err(MaintenanceError::NoInodes { free_inodes });
+        }
         if !core.disk.has_room_for(needed_bytes) {
             return Err(MaintenanceError::NoRoom {
                 needed_bytes,

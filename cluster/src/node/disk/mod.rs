@@ -10,6 +10,8 @@
 //! voters are full to commit them. A node still takes its own snapshots, because they free more log than they occupy,
 //! unless the snapshot would make the disk full.
 //!
+//! The free inodes have the same levels (`inodes`), and the worse of the two applies.
+//!
 //! Before the disks are low, the owners who store the most are refused (`owner_share`).
 //!
 //! Each node holds a [`Reserve`] of disk space, which it releases when an operator reclaims space or when it starts on
@@ -18,6 +20,7 @@
 mod compaction;
 mod erasure;
 pub(super) mod forecast;
+pub(super) mod inodes;
 pub(super) mod maintenance;
 pub(super) mod monitor;
 mod owner_share;
@@ -32,6 +35,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 
 use tokio::sync::watch;
 
+use self::inodes::{BYTES_PER_INODE, Inodes};
 use self::reserve::Reserve;
 use crate::files::free_bytes;
 use crate::proto::DiskForecast;
@@ -50,7 +54,7 @@ pub enum DiskLevel {
     /// Enough free space.
     #[default]
     Roomy = 0,
-    /// Less free space than `disk_free_min`.
+    /// Less free space than `disk_free_min`, or correspondingly few inodes.
     Low = 1,
     /// So little free space that the node accepts no log entries.
     Full = 2,
@@ -75,7 +79,7 @@ impl DiskLevel {
         }
     }
 
-    /// Classifies `free` bytes. Leaving the level `before` takes a margin above its threshold, to avoid flapping.
+    /// Classifies `free` bytes or inodes. Leaving the level `before` takes a margin above its threshold, to avoid flapping.
     fn of(free: u64, (low, full): (u64, u64), before: Self) -> Self {
         let left = |level: Self, bound: u64| match before >= level {
             true => free < bound.saturating_add((bound / 8).min(HYSTERESIS_BYTES_MAX)),
@@ -116,6 +120,14 @@ pub(super) fn reserve(directory: &Path, log_segment_bytes: u64) -> Reserve {
 
 /// Releases the reserve if the disk is full, because a start needs writes. Must run before anything is written.
 pub(super) fn release_reserve_if_full(directory: &Path, free_min: u64, log_segment_bytes: u64) {
+    let inodes = Inodes::new(directory, free_min);
+    inodes.measure();
+    if inodes.level() == DiskLevel::Full {
+        tracing::warn!("the disk is out of inodes: releasing the reserved ones to start the node");
+        if let Err(error) = inodes.release_reserve() {
+            tracing::warn!(%error, "cannot release the reserved inodes");
+        }
+    }
     let wanted = full_below(free_min, log_segment_bytes);
     match reserve(directory, log_segment_bytes).release_below(wanted) {
         Ok(0) => {}
@@ -140,6 +152,9 @@ struct Inner {
     full_on_reserve: u64,
     reserve: Reserve,
     free: AtomicU64,
+    inodes: Inodes,
+    /// The level of the free bytes alone.
+    bytes_level: AtomicU8,
     level: AtomicU8,
     /// Set on the leader when too many voters are full to commit anything.
     majority_full: AtomicBool,
@@ -154,10 +169,12 @@ impl Disk {
         let full = full_below(free_min, log_segment_bytes);
         let disk = Self(Arc::new(Inner {
             reserve: reserve(&directory, log_segment_bytes),
+            inodes: Inodes::new(&directory, free_min),
             directory,
             bounds: (free_min, full),
             full_on_reserve: full_without_reserve_below(free_min, log_segment_bytes),
             free: AtomicU64::new(u64::MAX),
+            bytes_level: AtomicU8::new(0),
             level: AtomicU8::new(0),
             majority_full: AtomicBool::new(false),
             owner_share_bytes: AtomicU64::new(0),
@@ -177,15 +194,34 @@ impl Disk {
         self.0.free.load(Ordering::Relaxed)
     }
 
-    /// Whether writing `bytes` would leave at least `disk_free_min` free.
+    /// The free inodes at the last measurement, or `None` if the file system reports no count.
+    pub fn free_inodes(&self) -> Option<u64> {
+        Some(self.0.inodes.last()?.free)
+    }
+
+    /// Whether the inodes alone make the disk low or full.
+    pub fn lacks_inodes(&self) -> bool {
+        self.0.inodes.level() != DiskLevel::Roomy
+    }
+
+    /// The free bytes, or fewer if the inodes are nearer to their low level than the bytes are.
+    fn effective_free_bytes(&self) -> u64 {
+        let inodes = self.0.inodes.last().and_then(|inodes| {
+            let bytes_per_inode = self.0.bounds.0.checked_div(inodes.low_below)?;
+            Some(inodes.free.saturating_mul(bytes_per_inode))
+        });
+        self.free().min(inodes.unwrap_or(u64::MAX))
+    }
+
+    /// Whether writing `bytes` would leave the disk above the low level.
     pub fn has_room_for(&self, bytes: u64) -> bool {
-        self.free() >= self.0.bounds.0.saturating_add(bytes)
+        self.free() >= self.0.bounds.0.saturating_add(bytes) && !self.lacks_inodes()
     }
 
     /// Whether writing `bytes` would keep the disk from being full. Takes a new measurement.
     pub fn can_take(&self, bytes: u64) -> bool {
         let free = free_bytes(&self.0.directory).unwrap_or_default();
-        free >= self.0.full_on_reserve.saturating_add(bytes)
+        free >= self.0.full_on_reserve.saturating_add(bytes) && self.0.inodes.exhausted().is_none()
     }
 
     /// The free space below which the disk is full now.
@@ -197,16 +233,22 @@ impl Disk {
         }
     }
 
-    /// Whether the disk would be full after a write of `bytes`.
+    /// Whether the disk would be full after a write of `bytes` to a new file.
     pub fn would_fill(&self, bytes: u64) -> bool {
+        let inodes = self.0.inodes.last();
         self.free() < self.full_below_bytes().saturating_add(bytes)
+            || inodes.is_some_and(|inodes| inodes.low_below > 0 && inodes.free <= inodes.full_below)
     }
 
-    /// The space to free so that the disk is clearly above the low level.
+    /// The space to free so that the disk is clearly above the low level. For inodes, this is an estimate.
     pub fn missing_bytes(&self) -> u64 {
         let (low, _) = self.0.bounds;
+        let missing_inodes = self.0.inodes.last().map_or(0, |inodes| {
+            (inodes.low_below + inodes.low_below / 2).saturating_sub(inodes.free)
+        });
         low.saturating_add((low / 2).min(4 * HYSTERESIS_BYTES_MAX))
             .saturating_sub(self.free())
+            .max(missing_inodes.saturating_mul(BYTES_PER_INODE))
     }
 
     /// Whether the disk is full, in which case the node accepts no log entries.
@@ -234,21 +276,39 @@ impl Disk {
             return;
         };
         let before = self.level();
-        let level = DiskLevel::of(free, (self.0.bounds.0, self.full_below_bytes()), before);
+        let bytes_level = DiskLevel::of(
+            free,
+            (self.0.bounds.0, self.full_below_bytes()),
+            DiskLevel::from_number(self.0.bytes_level.load(Ordering::Relaxed).into()),
+        );
+        self.0.inodes.measure();
+        let level = bytes_level.max(self.0.inodes.level());
+        self.0
+            .bytes_level
+            .store(bytes_level as u8, Ordering::Relaxed);
         self.0.free.store(free, Ordering::Relaxed);
         self.0.level.store(level as u8, Ordering::Relaxed);
         if level == before {
             return;
         }
         let (free_mb, min_mb) = (free >> 20, self.0.bounds.0 >> 20);
+        let free_inodes = self.free_inodes();
         match level {
-            DiskLevel::Roomy => tracing::info!(free_mb, "the disk has enough free space again"),
+            DiskLevel::Roomy => {
+                tracing::info!(free_mb, free_inodes, "the disk has enough free space again")
+            }
             DiskLevel::Low => {
-                tracing::warn!(free_mb, min_mb, "the disk is low: writes are refused")
+                tracing::warn!(
+                    free_mb,
+                    min_mb,
+                    free_inodes,
+                    "the disk is low: writes are refused"
+                )
             }
             DiskLevel::Full => tracing::error!(
                 free_mb,
                 min_mb,
+                free_inodes,
                 "the disk is full: this node accepts no data until space is freed"
             ),
         }
@@ -256,9 +316,11 @@ impl Disk {
 
     /// Releases the reserve, so that the node can accept writes that free more space. Blocks.
     pub fn release_reserve(&self) -> std::io::Result<()> {
-        self.0.reserve.release()?;
+        // The inodes come first, because the other reserve may have to create its file.
+        let inodes_released = self.0.inodes.release_reserve();
+        let bytes_released = self.0.reserve.release();
         self.measure();
-        Ok(())
+        inodes_released.and(bytes_released).map(drop)
     }
 
     /// Allocates the reserve if there is enough free space. Blocks.
@@ -269,6 +331,9 @@ impl Disk {
             && let Err(error) = self.0.reserve.allocate(self.free(), spare)
         {
             tracing::debug!(%error, "cannot reserve disk space");
+        }
+        if let Err(error) = self.0.inodes.allocate_reserve() {
+            tracing::debug!(%error, "cannot reserve inodes");
         }
     }
 

@@ -60,7 +60,7 @@ impl ShareEstimator {
         }
         let (free_min, _) = core.disk.0.bounds;
         let margin_bytes = free_min.saturating_mul(MARGIN_FACTOR);
-        let remaining_bytes = core.disk.free().saturating_sub(free_min);
+        let remaining_bytes = core.disk.effective_free_bytes().saturating_sub(free_min);
         if remaining_bytes >= margin_bytes {
             return None;
         }

@@ -1,10 +1,29 @@
 //! Detects a lost Raft log. A member without its log has lost its vote and acknowledged entries, so it must stop.
 
 use crate::log::LogError;
-use crate::membership::{MembershipState, marker_failure};
+use crate::membership::{Directory, MembershipState, marker_failure};
 use crate::node::core::Core;
+use crate::node::error::StartError;
 use crate::node::phase::Failure;
 use crate::types::Vote;
+
+/// Fails if the member's log has no files. Runs before the log is opened, because a new segment would conflict with
+/// the lost ones when they are put back.
+pub(in crate::node) fn require_log_files(directory: &Directory) -> Result<(), StartError> {
+    let marker = directory.marker();
+    let had_log = matches!(
+        marker.standing,
+        MembershipState::Member {
+            log_begun: true,
+            ..
+        }
+    );
+    if had_log && !crate::log::exists(&directory.path().join("raft"))? {
+        let name = marker.name.clone();
+        return Err(Failure::LogLost { name }.into());
+    }
+    Ok(())
+}
 
 /// Fails if the member had a log and lost it; otherwise records that the log exists. Runs before Raft starts.
 pub(in crate::node) async fn require_log(core: &Core) -> Result<(), Failure> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::history::decode_commit;
-use super::{PAGE_ROWS_MAX, Page, StateReader};
+use super::{Page, StateReader};
 use crate::erased::boxed;
 use crate::names::Name;
 use crate::proto::{CommitRecord, IdempotencyRecord, ImageRecord, LeftHeapRecord, SessionRecord};
@@ -54,7 +54,7 @@ impl StateReader {
         self.page_by(prefix, after, limit, session).await
     }
 
-    /// Returns the names of up to a page of sessions whose own idle timeout has passed.
+    /// Returns the names of all sessions whose own idle timeout has passed, and that no agent or task holds.
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
@@ -68,7 +68,7 @@ impl StateReader {
         let mut index = Arc::clone(&shared.session_index).lock_owned().await;
         blocking(move || {
             index.refresh(&shared.store, &shared.session_changes)?;
-            Ok(index.expired(now_ms, PAGE_ROWS_MAX))
+            Ok(index.expired(now_ms))
         })
         .await
     }

@@ -25,7 +25,7 @@ pub(super) const CACHE_BYTES: u64 = 64 * 1024 * 1024;
 /// separate file that it never syncs.
 const SEGMENT_BYTES: usize = 8 * 1024 * 1024;
 /// The name of sled's main data file, which sled locks.
-const DATA: &str = "db";
+pub(super) const DATA: &str = "db";
 /// Maximum wait for the database lock. A child process holds an inherited lock only until it calls `exec`.
 const LOCK_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Number of keys loaded into the Bloom filter per batch, which takes a few tens of milliseconds.

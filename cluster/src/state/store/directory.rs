@@ -7,7 +7,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use super::base::{Base, Header};
+use super::base::{Base, DATA, Header};
 use super::{OpenError, StoreError};
 use crate::files::{create_directory, sync_directory};
 
@@ -23,6 +23,14 @@ pub(super) struct Directory {
 }
 
 impl Directory {
+    /// Whether the directory is missing or has no database.
+    pub fn is_empty(path: &Path) -> Result<bool, StoreError> {
+        let directory = Self {
+            path: path.to_owned(),
+        };
+        Ok(!path.try_exists()? || directory.numbers()?.is_empty())
+    }
+
     /// Opens or creates the directory and its active database, and deletes leftovers.
     pub fn open(path: &Path) -> Result<(Self, Base, Header), OpenError> {
         create_directory(path).map_err(StoreError::from)?;
@@ -43,9 +51,16 @@ impl Directory {
         match fs::read_to_string(self.path.join(CURRENT)) {
             Ok(text) => {
                 let number = text.trim().parse::<u64>().ok();
-                let number = number.filter(|number| self.database(*number).is_dir());
                 let path = self.path.clone();
-                number.map(Some).ok_or(OpenError::CurrentMalformed { path })
+                let number = number.ok_or(OpenError::CurrentMalformed { path })?;
+                // sled would silently replace a missing data file with an empty one.
+                let database = self.database(number);
+                for path in [database.clone(), database.join(DATA)] {
+                    if !path.try_exists().map_err(StoreError::from)? {
+                        return Err(OpenError::DatabaseMissing { path });
+                    }
+                }
+                Ok(Some(number))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(StoreError::from(error).into()),

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use crate::raft::ConvertError;
 use crate::state::hash::{MalformedHash, StateHash};
 
-/// The state cannot be read or written. Only [`StoreError::NoRoom`] is worth retrying.
+/// The state cannot be read or written. Only [`StoreError::NoRoom`] and [`StoreError::NoInodes`] are worth
+/// retrying.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum StoreError {
     /// sled returned an error.
@@ -68,6 +69,11 @@ pub enum StoreError {
         /// A lower bound on the free space needed, in bytes.
         needed_bytes: u64,
     },
+    /// The disk has no space for another file.
+    #[error(
+        "cannot create a file for a copy of the state: the disk has no free inodes or blocks (see `df -i`)"
+    )]
+    NoInodes,
     /// The rows that a compaction copied do not match the state hash.
     #[error(
         "the copied rows hash to {found}, expected {expected}: if this repeats, the state is damaged and the node must be replaced"
@@ -152,6 +158,9 @@ impl From<StoreError> for io::Error {
     }
 }
 
+const REBUILD_REMEDY: &str =
+    "move the whole `state` directory away, and the node rebuilds it from its snapshot and log";
+
 /// The state cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
@@ -167,14 +176,29 @@ pub enum OpenError {
         source: Option<StoreError>,
     },
     /// Databases exist, but there is no `CURRENT` file to name the active one.
-    #[error("{path} contains databases but no CURRENT file: the directory was modified externally")]
+    #[error("{path} contains databases but no CURRENT file: put it back, or {REBUILD_REMEDY}")]
     CurrentMissing {
         /// The state directory.
         path: PathBuf,
     },
-    /// `CURRENT` does not name an existing database.
-    #[error("CURRENT in {path} does not name an existing database")]
+    /// `CURRENT` does not contain a number.
+    #[error("CURRENT in {path} is damaged: {REBUILD_REMEDY}")]
     CurrentMalformed {
+        /// The state directory.
+        path: PathBuf,
+    },
+    /// The database that `CURRENT` names is missing, or its data file.
+    #[error("{path} is missing: put it back, or {REBUILD_REMEDY}")]
+    DatabaseMissing {
+        /// The missing directory or file.
+        path: PathBuf,
+    },
+    /// The state lacks entries that neither the log nor a snapshot has.
+    #[error(
+        "the state in {path} is missing or outdated, and the log and `snapshots` cannot rebuild it: put it back, or \
+         else replace the node or restore a backup"
+    )]
+    Lost {
         /// The state directory.
         path: PathBuf,
     },

@@ -135,10 +135,28 @@ impl Store {
             merge_bytes,
             merge_delay,
             level,
+            applied_index_min,
         } = options;
+        let meets_log = |last: Option<LogId>| last.map(|last| last.index) >= applied_index_min;
+        let listed = Snapshots::list(&snapshots)?;
+        let replacement = listed
+            .iter()
+            .find(|found| meets_log(found.meta.last_log_id));
+        let lost = OpenError::Lost {
+            path: directory.clone(),
+        };
+        // An empty database would be in the way when the lost one is put back.
+        if !meets_log(None) && replacement.is_none() && Directory::is_empty(&directory)? {
+            return Err(lost);
+        }
         let (directory, base, header) = Directory::open(&directory)?;
         require_level(&base, level)?;
-        let snapshots = Snapshots::open(snapshots, disk_free_min, header.last_applied)?;
+        let replacement = if meets_log(header.last_applied) {
+            None
+        } else {
+            Some(replacement.ok_or(lost)?)
+        };
+        let snapshots = Snapshots::open(snapshots, disk_free_min)?;
         let disk_bytes = AtomicU64::new(base.bytes()?);
         let store = Arc::new(Self {
             layers: RwLock::new(Layers::new(base, header)),
@@ -162,6 +180,13 @@ impl Store {
             .name("state-merge".to_owned())
             .spawn(move || merging.run())
             .map_err(StoreError::from)?;
+        if let Some(found) = replacement {
+            tracing::warn!(
+                "the state is missing or outdated: rebuilding it from the snapshot and the log"
+            );
+            store.install(&found.meta, SnapshotReader::open(&found.snapshot)?)?;
+        }
+        store.snapshots.adopt(listed, store.applied());
         Ok(store)
     }
 

@@ -1,8 +1,8 @@
 //! Tests of the boundaries between log segments.
 
 use cluster::command::Command;
-use cluster::log::{LogOptions, LogStore, Record, inspect};
-use cluster::types::{Entry, EntryPayload, LeaderId, LogId, TypeConfig};
+use cluster::log::{LogOptions, LogStore, OpenError, Record, inspect};
+use cluster::types::{Entry, EntryPayload, LeaderId, LogId, TypeConfig, Vote};
 use openraft::storage::IOFlushed;
 use openraft::type_config::TypeConfigExt as _;
 
@@ -90,4 +90,56 @@ async fn a_purge_deletes_sealed_and_truncated_entries_from_the_files() {
     }
     append(&log, 5..7, 10).await;
     assert_reopens(log, small_segments(&directory)).await;
+}
+
+#[tokio::test]
+async fn a_missing_segment_is_refused_until_it_is_put_back() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut log = LogStore::open(small_segments(&directory)).unwrap();
+    for first in [0, 10, 20] {
+        append(&log, first..first + 10, 10).await;
+        log.seal().await.unwrap();
+    }
+    // The last segment holds only a vote.
+    log.save_vote(Vote::new(7, 2)).await.unwrap();
+    let expected = LogModel::read(&mut log).await.unwrap();
+    log.close().await;
+    let aside = directory.path().join("aside");
+    for sequence in 1..=4 {
+        let path = directory.path().join(format!("{sequence:020}.log"));
+        std::fs::rename(&path, &aside).unwrap();
+        let refused = LogStore::open(small_segments(&directory)).err();
+        assert!(
+            matches!(&refused, Some(OpenError::Missing { segment }) if *segment == path),
+            "{sequence}: {refused:?}"
+        );
+        std::fs::rename(&aside, &path).unwrap();
+        let mut log = LogStore::open(small_segments(&directory)).unwrap();
+        assert!(LogModel::read(&mut log).await.unwrap() == expected);
+        log.close().await;
+    }
+}
+
+#[tokio::test]
+async fn opening_a_log_adds_the_end_marks_that_it_lacks() {
+    let directory = tempfile::tempdir().unwrap();
+    let log = LogStore::open(small_segments(&directory)).unwrap();
+    append(&log, 0..10, 10).await;
+    log.seal().await.unwrap();
+    log.close().await;
+    let [first, second] =
+        [1, 2].map(|sequence| directory.path().join(format!("{sequence:020}.log")));
+    let mut bytes = std::fs::read(&first).unwrap();
+    let mark = bytes.windows(8).position(|window| window == b"mcpv8end");
+    bytes[mark.unwrap()..].fill(0);
+    std::fs::write(&first, bytes).unwrap();
+
+    let log = LogStore::open(small_segments(&directory)).unwrap();
+    log.close().await;
+    std::fs::remove_file(second).unwrap();
+    let refused = LogStore::open(small_segments(&directory)).err();
+    assert!(
+        matches!(refused, Some(OpenError::Missing { .. })),
+        "{refused:?}"
+    );
 }

@@ -17,12 +17,13 @@ struct RiskMetrics {
     http_certificate_expiry: Gauge,
     certificate_renewal: Gauge,
     disk_full: Gauge,
+    disk_free_inodes: Gauge,
     disk_parts: IntGaugeVec,
 }
 
 static RISKS: LazyLock<RiskMetrics> = LazyLock::new(|| {
     let registry = &METRICS.registry;
-    let seconds = |name: &str, help: &str| {
+    let float_gauge = |name: &str, help: &str| {
         let gauge = Gauge::new(name, help).expect("the name is valid");
         add(registry, gauge.clone());
         gauge
@@ -43,11 +44,15 @@ static RISKS: LazyLock<RiskMetrics> = LazyLock::new(|| {
     RiskMetrics {
         problems,
         disk_parts,
-        disk_full: seconds(
+        disk_full: float_gauge(
             "mcp_v8_disk_full_seconds",
-            "Projected time until the disk is low; infinite unless its free space is shrinking.",
+            "Projected time until the disk is low; infinite unless its free bytes or inodes are shrinking.",
         ),
-        certificate_renewal: seconds(
+        disk_free_inodes: float_gauge(
+            "mcp_v8_disk_free_inodes",
+            "Free inodes on the disk of the data directory; infinite if its file system reports no count.",
+        ),
+        certificate_renewal: float_gauge(
             "mcp_v8_certificate_renewal_seconds",
             "Time until a certificate is overdue for renewal; infinite without TLS.",
         ),
@@ -66,15 +71,15 @@ static RISKS: LazyLock<RiskMetrics> = LazyLock::new(|| {
             "mcp_v8_cluster_state_damaged",
             "1 if the scrub has found damage in this node's state database, otherwise 0.",
         ),
-        clock_offset: seconds(
+        clock_offset: float_gauge(
             "mcp_v8_cluster_clock_offset_seconds",
             "How far this machine's clock is ahead of the cluster's time.",
         ),
-        certificate_expiry: seconds(
+        certificate_expiry: float_gauge(
             "mcp_v8_cluster_certificate_expiry_seconds",
             "Time until the cluster certificate or its CA expires; infinite without TLS.",
         ),
-        http_certificate_expiry: seconds(
+        http_certificate_expiry: float_gauge(
             "mcp_v8_http_certificate_expiry_seconds",
             "Time until the certificate of the HTTP ports expires; infinite without TLS.",
         ),
@@ -96,6 +101,10 @@ pub fn update(own: &NodeStatusReply, voters_target: usize, failures_tolerated: u
         forecast
             .full_in_secs
             .map_or(f64::INFINITY, |secs| secs as f64),
+    );
+    RISKS.disk_free_inodes.set(
+        own.disk_free_inodes
+            .map_or(f64::INFINITY, |count| count as f64),
     );
     RISKS.disk_parts.reset();
     // A family without a series is not exported, and the first measurement takes a while.

@@ -37,7 +37,9 @@ async fn wait_until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
 
 async fn start(options: Options) -> Cluster {
     let node = start_with(options).await;
-    node.member(Instant::now() + TIMEOUT).await.unwrap();
+    node.member(Instant::now() + TIMEOUT)
+        .await
+        .expect("the node becomes a member");
     wait_until("the node to be alive", async || node.holds_lease()).await;
     let engine = PutEngine {
         id: ENGINE.to_vec(),

@@ -37,10 +37,10 @@ fn samples(root: &Path) -> Vec<PathBuf> {
     let mut kinds: BTreeMap<String, Vec<PathBuf>> = BTreeMap::new();
     let mut pending = vec![PathBuf::new()];
     while let Some(directory) = pending.pop() {
-        for entry in fs::read_dir(root.join(&directory)).unwrap() {
-            let entry = entry.unwrap();
+        for entry in fs::read_dir(root.join(&directory)).expect("the directory can be listed") {
+            let entry = entry.expect("the entry is readable");
             let path = directory.join(entry.file_name());
-            if entry.file_type().unwrap().is_dir() {
+            if entry.file_type().expect("the entry is readable").is_dir() {
                 pending.push(path.clone());
             }
             kinds.entry(kind_of(&path)).or_default().push(path);
@@ -151,10 +151,11 @@ async fn start_without(fleet: &mut Fleet, entry: &Path) -> bool {
 fn put_back(aside: &Path, path: &Path) {
     if aside.is_dir() && path.exists() {
         copy_sparse(aside, path);
-        fs::remove_dir_all(aside).unwrap();
+        fs::remove_dir_all(aside).expect("the directory can be deleted");
     } else {
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::rename(aside, path).unwrap();
+        fs::create_dir_all(path.parent().expect("the path has a parent"))
+            .expect("the directory can be created");
+        fs::rename(aside, path).expect("the entry can be moved");
     }
 }
 
@@ -163,7 +164,7 @@ async fn remove_each_entry(mut fleet: Fleet) {
     let count = fleet.members.len();
     let original = |directory: &Path| directory.with_extension("original");
     for member in &fleet.members {
-        fs::rename(&member.directory, original(&member.directory)).unwrap();
+        fs::rename(&member.directory, original(&member.directory)).expect("the entry can be moved");
     }
     let directory = fleet.members[0].directory.clone();
     let aside = directory.with_extension("aside");
@@ -178,7 +179,7 @@ async fn remove_each_entry(mut fleet: Fleet) {
         for member in &fleet.members {
             copy_sparse(&original(&member.directory), &member.directory);
         }
-        fs::rename(directory.join(&entry), &aside).unwrap();
+        fs::rename(directory.join(&entry), &aside).expect("the entry can be moved");
         for index in 1..count {
             fleet.launch(index);
         }
@@ -209,17 +210,17 @@ async fn remove_each_entry(mut fleet: Fleet) {
         }
         kill_all(&mut fleet);
         for member in &fleet.members {
-            fs::remove_dir_all(&member.directory).unwrap();
+            fs::remove_dir_all(&member.directory).expect("the directory can be deleted");
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_single_node_survives_each_missing_entry() {
-    remove_each_entry(single_node()).await;
+    Box::pin(remove_each_entry(single_node())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_of_three_survives_each_missing_entry() {
-    remove_each_entry(Fleet::three_nodes_unstarted()).await;
+    Box::pin(remove_each_entry(Fleet::three_nodes_unstarted())).await;
 }

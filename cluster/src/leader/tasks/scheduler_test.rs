@@ -119,7 +119,7 @@ impl Fixture {
             let pass = self
                 .scheduler
                 .pass(&self.state, &self.liveness, &|_| None, NOW_MS);
-            for command in pass.await.unwrap().commands {
+            for command in Box::pin(pass).await.unwrap().commands {
                 match command {
                     Kind::AssignTask(assign) => ids.insert(assign.id),
                     Kind::FireTask(fire) => ids.insert(fire.id),

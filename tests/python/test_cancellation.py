@@ -116,7 +116,9 @@ class Cancellation(PythonTest):
     def assert_sends(self, code, expected):
         report, sent = self.cancel(*self.start(self.alice, code))
         self.assertEqual(sent, sorted(expected), report)
-        self.assertEqual((report["error"]["name"], report.get("warnings", [])), ("CancelledError", []), report)
+        self.assertEqual(report["error"]["name"], "CancelledError", report)
+        causes = [warning.partition(",")[0] for warning in report.get("warnings", [])]
+        self.assertEqual(causes, ["after the cancellation"] if sent else [], report)
 
     def test_requests_equal_those_of_cpython(self):
         for wait in NATIVE_WAITS:

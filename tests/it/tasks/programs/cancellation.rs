@@ -31,6 +31,7 @@ async fn combinators_pass_a_cancellation_on() {
     let waits = [
         "Promise.allSettled([signal('finance'), signal('legal')])",
         "Promise.all([Promise.allSettled([1, sleep('1d')])])",
+        "(class extends Promise {}).allSettled([signal('finance')])",
         "Promise.any([signal('finance'), sleep('1d')])",
         "Promise.race([signal('finance'), sleep('1d')])",
     ];
@@ -77,6 +78,22 @@ async fn calls_after_a_caught_cancellation_are_reported() {
         warnings.contains("caught its cancellation") && warnings.contains("POST"),
         "{warnings}"
     );
+    for (case, code) in [
+        "await new Promise(done => signal('a').finally(done)); await post('after')",
+        "const b = signal('b'); await signal('a').catch(() => {}); await post('after'); await b",
+        "await signal('a').catch(() => {}); await post('after'); throw new Error('later')",
+        "await Promise.all([signal('a').catch(() => post('after')), signal('b')])",
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let id = start_waiting(&fixture, &case.to_string(), code).await;
+        let warnings = cancel(&fixture, &id).await["warnings"].to_string();
+        assert!(
+            warnings.contains("after the cancellation") && warnings.contains("POST"),
+            "{code}: {warnings}"
+        );
+    }
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ const ABSORBING_PYTHON: [&str; 4] = [
     "asyncio.wait(",
     "await wait(",
 ];
-const ABSORBING_JAVASCRIPT: [&str; 1] = ["allSettled"];
+const ABSORBING_JAVASCRIPT: [&str; 2] = ["allSettled", "Promise.any"];
 /// Maximum number of calls that a warning names.
 const CALLS_NAMED_MAX: usize = 5;
 
@@ -82,11 +82,20 @@ impl CancellationGuard {
                 self.refused.join(", ")
             ));
         }
-        (has_completed && !self.accepted.is_empty()).then(|| {
+        if self.accepted.is_empty() {
+            return None;
+        }
+        let calls = self.accepted.join(", ");
+        // Code that has missed its cancellation can still end with an error, so those calls are reported too.
+        Some(if has_completed {
             format!(
-                "the code caught its cancellation, continued, and made calls with side effects, starting with: {}. To \
-                 stop after the clean-up, throw the error again",
-                self.accepted.join(", ")
+                "the code caught its cancellation, continued, and made calls with side effects, starting with: {calls}. \
+                 To stop after the clean-up, throw the error again"
+            )
+        } else {
+            format!(
+                "after the cancellation, the code made calls with side effects, starting with: {calls}. That is expected \
+                 if they are its clean-up"
             )
         })
     }

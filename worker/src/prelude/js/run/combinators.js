@@ -19,7 +19,7 @@ internal.cancelCombinators = (reason) => {
  */
 const combine = (combinator, receiver, iterable) => {
   const combined = ReflectApply(combinator, receiver, [iterable]);
-  if (shared[PROGRAM] === 0 || receiver !== Promise) return combined;
+  if (shared[PROGRAM] === 0 || !(combined instanceof Promise)) return combined;
   const earlierReason = latestReason;
   return PromisePrototypeThen(
     combined,

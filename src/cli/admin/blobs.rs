@@ -233,7 +233,7 @@ fn text(report: &Blobs) -> String {
             &report.lost_blobs,
         ),
         (
-            "Sessions that need them; reset or delete these, then run `admin reclaim`",
+            "Sessions that need them; put the blobs back from a copy, or else reset or delete these and run `admin reclaim`",
             &report.affected_sessions,
         ),
         (

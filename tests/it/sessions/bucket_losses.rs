@@ -1,6 +1,7 @@
 //! One missing thing never shows that a bucket is empty or an object unused.
 
 use std::fs;
+use std::time::Duration;
 
 use tokio::process::Command;
 
@@ -96,6 +97,21 @@ async fn a_bucket_without_its_claim_is_not_empty() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_clean_stop_repairs_the_archive() {
+    let bucket = BucketFixture::new().await;
+    // With the longest period, no regular check comes before the stop.
+    let mut command = bucket.command("first");
+    command.env("MCP_V8_S3_CLAIM_SECS", "5");
+    let node = Node::spawn(command, 1).await;
+    create_session(&node, "session").await;
+    wait_until_archived(&node).await;
+    bucket.take(&bucket.keys("archive/"));
+    stop(node).await;
+    let node = bucket.start("second").await;
+    assert_session_intact(&node, "session").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn survives_the_loss_of_each_object_of_the_archive() {
     let bucket = filled().await;
     let log = bucket.keys("/log-");
@@ -148,10 +164,8 @@ async fn a_recovered_cluster_never_falls_back_to_its_predecessor() {
     let node = bucket.start("second").await;
     create_session(&node, "late").await;
     stop(node).await;
-    let folder = format!(
-        "archive/{}/",
-        bucket.claim()["cluster_id"].as_str().expect("an id")
-    );
+    let second_id = bucket.claim()["cluster_id"].take();
+    let folder = format!("archive/{}/", second_id.as_str().expect("an id"));
     let all = bucket.keys(&folder);
     for (keys, remedy) in [
         (
@@ -177,6 +191,11 @@ async fn a_recovered_cluster_never_falls_back_to_its_predecessor() {
     }
     assert_eq!(bucket.keys("blobs/"), blobs);
     let node = bucket.start("second").await;
+    wait_until("the old claim to be replaced", async || {
+        let claim = bucket.claim();
+        claim["cluster_id"] == second_id && claim["beat"] != 0
+    })
+    .await;
     create_session(&node, "latest").await;
     assert_session_intact(&node, "late").await;
 }
@@ -230,6 +249,15 @@ async fn an_older_state_deletes_nothing_from_a_used_bucket() {
     assert!(bucket.has(&late) && !bucket.has(&own));
     let list = bucket.keys("retained-blobs.json");
     bucket.take(&list);
+    for key in bucket.keys("blobs/") {
+        bucket.backdate(&key, Duration::ZERO);
+    }
+    let (code, ..) = admin(&bucket.path("restored"), &["blobs", "check"]).await;
+    assert_eq!(
+        code,
+        Some(1),
+        "the loss is reported before a deletion is due"
+    );
     let (code, report) = bucket.maintain("restored").await;
     assert!(
         code == Some(1) && report.to_string().contains("put it back"),

@@ -149,7 +149,7 @@ impl Archiver {
             never = verifier.run(pace.verify_period) => match never {},
             () = self.run_rounds(pace, &stop) => {}
         }
-        match tokio::time::timeout(LAST_ROUND_TIMEOUT, self.last_round()).await {
+        match tokio::time::timeout(LAST_ROUND_TIMEOUT, self.last_round(&verifier)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
                 tracing::error!(%error, "failed to archive the end of the log before shutdown");
@@ -216,8 +216,10 @@ impl Archiver {
         while !state.wait_applied(end + 1, Instant::now() + period).await {}
     }
 
-    async fn last_round(&mut self) -> Result<(), Error> {
+    async fn last_round(&mut self, verifier: &ArchiveVerifier) -> Result<(), Error> {
         self.round().await?;
+        // The disks may be discarded after a clean stop, and then nothing could repair the archive.
+        verifier.check_listing().await?;
         let voters = self.cluster.state().membership();
         let alone = voters.membership().voter_ids().count() == 1;
         if let Some(lead) = self.lead.as_ref().filter(|_| alone) {

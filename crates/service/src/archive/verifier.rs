@@ -75,6 +75,11 @@ impl ArchiveVerifier {
         self.verify(Depth::Contents).await
     }
 
+    /// Repairs the archive now if it lacks an object, and this node is the leader.
+    pub(super) async fn check_listing(&self) -> Result<(), Error> {
+        self.verify(Depth::Listing).await.map(drop)
+    }
+
     /// Lists the archive often, and reads it once per `contents_period`.
     pub(super) async fn run(&self, contents_period: Duration) -> Infallible {
         let mut read_at = Instant::now();

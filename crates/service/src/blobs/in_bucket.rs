@@ -161,15 +161,19 @@ impl Blobs {
         // Until their deletion is archived, a restored cluster would refer to these objects.
         let deadline = Instant::now() + ARCHIVE_TIMEOUT;
         let cluster = &self.0.cluster;
-        if orphans.is_empty() || bucket.archived.flush(cluster, deadline).await.is_err() {
+        if !orphans.is_empty() && bucket.archived.flush(cluster, deadline).await.is_err() {
             return Ok(());
         }
+        // The list is read even without orphans, so that its loss is reported at once.
         let retained = match self.retained_blobs(bucket).await {
             // The next renewal replaces the claim.
             Err(Error::Retained(RetainedBlobsError::Claim(ClaimError::Missing))) => return Ok(()),
             retained => retained?,
         };
         orphans.retain(|blob| !retained.contains(&blob.id));
+        if orphans.is_empty() {
+            return Ok(());
+        }
         self.remove_orphans(&bucket.blobs, orphans, GRACE, upkeep)
             .await
     }

@@ -108,6 +108,11 @@ impl SurvivorDirectory {
         Ok(())
     }
 
+    /// Whether the directory has its log. Without it, the state lacks the entries that were not yet flushed.
+    pub fn has_log(&self) -> bool {
+        self.log.is_some()
+    }
+
     /// Closes the log and releases the directory.
     pub async fn close(self) {
         if let Some(log) = self.log {

@@ -50,7 +50,8 @@ pub enum Failure {
     #[error(
         "the log of node {name} is lost (`raft` in its data directory), including its vote and entries that other \
         nodes rely on. Start with the intact directory, or run `mcp-v8 admin members replace {name}` and start \
-        again with an empty directory"
+        again with an empty directory. If it is the only node, restore a backup, or run `mcp-v8 admin unsafe-recover`, \
+        which lacks the writes of the last second before a crash"
     )]
     LogLost {
         /// This node.

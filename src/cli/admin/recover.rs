@@ -82,6 +82,13 @@ pub async fn recover(form: OutputFormat, args: &RecoverArgs) -> Result<Exit, Adm
     };
     let recovered = backup::recover(&args.old, args.blobs_from.clone(), target).await;
     let recovered = recovered.map_err(|error| refused(error.to_string()))?;
+    if recovered.is_log_missing {
+        eprintln!(
+            "mcp-v8: warning: {} has no log (`raft`). Unless the node stopped cleanly, the new cluster lacks the writes \
+             of its last second, although they were acknowledged",
+            args.old.display()
+        );
+    }
     let report = RecoveryReport {
         directory: &args.new,
         old_cluster_id: recovered.old_cluster_id,

@@ -17,6 +17,28 @@ async fn recover(arguments: &[&str]) -> ProcessOutput {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovery_without_the_log_warns() {
+    let mut fleet = Fleet::new();
+    fleet.add("n1", &[]);
+    fleet.start(0).await;
+    assert_eq!(fleet.put(0, "tag", json!(1)).await.status(), 200);
+    assert!(fleet.stop(0).await.success());
+    let old = fleet.members[0].directory.clone();
+    std::fs::remove_dir_all(old.join("raft")).expect("the node has a log");
+    fleet.launch(0);
+    assert!(!fleet.wait_for_exit(0).await.success());
+    assert!(fleet.members[0].log().contains("unsafe-recover"));
+
+    let new = fleet.path("recovered");
+    let recovered = recover(&[&old.display().to_string(), &new, CONFIRMATION_FLAG]).await;
+    assert_eq!(recovered.code, Some(0), "{recovered:?}");
+    assert!(recovered.err.contains("has no log"), "{recovered:?}");
+    fleet.members[0].directory = new.into();
+    fleet.start(0).await;
+    assert_eq!(fleet.get(0, "/api/tags/tag").await.1["value"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovers_new_cluster_from_one_surviving_node() {
     let mut fleet = Fleet::start_three_nodes().await;
     let run_in = async |fleet: &Fleet, code: &str| -> Value {

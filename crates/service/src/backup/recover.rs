@@ -23,6 +23,8 @@ pub struct RecoveryReport {
     pub name: NodeName,
     /// The id of the lost cluster.
     pub old_cluster_id: String,
+    /// The surviving node had lost its log, so its last acknowledged writes may be missing.
+    pub is_log_missing: bool,
     /// Number of blobs copied from the surviving node and the other sources.
     pub blobs: u64,
     /// Blobs that are in none of those, nor in a bucket. The data that depends on them is lost.
@@ -84,6 +86,7 @@ pub async fn recover(
         let sessions = runtime.block_on(AffectedSessions::find(restore.state(), &missing))?;
         let blobs = held.len() as u64;
         let old_cluster_id = left.cluster_id().to_string();
+        let is_log_missing = !left.has_log();
         let restored = runtime.block_on(async {
             left.close().await;
             restore.finish(target.address, held).await
@@ -92,6 +95,7 @@ pub async fn recover(
             restored,
             name,
             old_cluster_id,
+            is_log_missing,
             blobs,
             missing: missing.into_iter().collect(),
             sessions,

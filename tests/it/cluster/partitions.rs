@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use service::blobs::{Pack, PackEncoding};
 
 use super::fleet::Fleet;
-use super::wire::{Block, NodeProxies};
+use super::wire::{Block, Link, NodeProxies};
 use crate::access::released::binary;
 use crate::support::{PATIENCE, wait_until};
 
@@ -170,6 +170,50 @@ async fn a_keyed_run_whose_connection_breaks_is_never_refused() {
     assert_eq!((status, &reply["code"]), (504, &json!("outcome_unknown")));
     assert_eq!(run(&fleet, owner, "slow", &code).await, 2);
     assert_eq!(run(&fleet, owner, "last", "n").await, 2, "it ran once");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_node_does_not_wait_for_a_step_that_it_cannot_commit() {
+    let mut fleet = fleet_with("--node-lease-secs 8").await;
+    let leader = fleet.leader().await;
+    let [owner, successor] = others(leader);
+    assert_eq!(run(&fleet, owner, "first", INCREMENT).await, 1);
+    // The step would otherwise wait for this.
+    wait_until("the engine to be stored", async || {
+        let engines = fleet.admin(&["-o", "json", "engines"]).await;
+        let engines: Value = serde_json::from_str(&engines.out).unwrap_or_default();
+        engines["engines"][0]["kept"] == true
+    })
+    .await;
+    let code = "const end = Date.now() + 2000; while (Date.now() < end); await sleep('1d')";
+    let task = fleet.client.post(fleet.members[owner].url("/api/tasks"));
+    let task = task.json(&json!({"code": code, "session": "s"})).send();
+    assert!(task.await.expect("the node replies").status().is_success());
+    wait_until("the task to start", async || {
+        let (_, list) = fleet.get(owner, "/api/executions?status=running").await;
+        list["executions"][0].is_object()
+    })
+    .await;
+    wires(&fleet).set(owner, Link::Cut);
+    // A cut link would deliver the successor's heartbeats late.
+    wires(&fleet).block(successor, owner, Block::Reset);
+    wait_until("the node to lose its leader", async || {
+        fleet.members[owner]
+            .log()
+            .contains("no leader: this node sees")
+    })
+    .await;
+    // The node never learns of the new leader, which would refuse its step.
+    fleet
+        .admin_ok(&["transfer-leader", &fleet.members[successor].name])
+        .await;
+    fleet
+        .admin_ok(&["members", "remove", &fleet.members[owner].name, "--force"])
+        .await;
+    wires(&fleet).heal();
+    fleet.wait_for_exit(owner).await;
+    let log = fleet.members[owner].log();
+    assert!(log.contains("stopped cancelled=0"), "{log}");
 }
 
 /// A node's blob files, relative to its directory. The large blobs of the engine, which are stored in the background,

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cluster::node::{ProposeError, Writer};
+use cluster::node::{Phase, ProposeError, Writer};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CommitHeap, CommitRecord, Contributors, FinishTask, PutBlob, Reason};
@@ -107,7 +107,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Commits a run, retrying until the outcome is known. Calls `on_unknown` when an attempt's outcome is unknown.
+    /// Commits a run, retrying until the outcome is known or the node fails. Calls `on_unknown` when an attempt's outcome is unknown.
     pub(super) async fn commit(
         &self,
         pending: PendingCommit<'_>,
@@ -125,6 +125,10 @@ impl Inner {
         let started = Instant::now();
         let mut may_be_committed = false;
         loop {
+            // A removed node never hears of a new leader, so nothing would ever tell it the outcome.
+            if may_be_committed && matches!(*self.cluster.phase().borrow(), Phase::Failed(_)) {
+                return Err(ProposeError::Unknown.into());
+            }
             if Instant::now() >= blobs_deadline {
                 // The files may be gone by now. The commit is refused, unless an earlier attempt has recorded them.
                 command.blobs.clear();

@@ -11,6 +11,7 @@ use cluster::node::{Cluster, Failure, Options, Phase, StartError, Writer};
 use cluster::peers::Purpose;
 use cluster::proto::command::Kind;
 use cluster::proto::raft_client::RaftClient;
+use cluster::proto::reply::Outcome;
 use cluster::proto::{PutTag, VoteRequest};
 use cluster::types::{LogId, Vote};
 use futures::{StreamExt as _, stream};
@@ -62,13 +63,23 @@ async fn put(node: &Cluster, name: String, bytes: usize) {
     node.member(deadline)
         .await
         .expect("the node becomes a member");
+    // The state refuses a node's writes until it has registered its incarnation.
+    let mut tick = tokio::time::interval(Duration::from_millis(5));
+    while !node.holds_lease() {
+        assert!(Instant::now() < deadline, "the node did not register");
+        tick.tick().await;
+    }
     let put = Kind::PutTag(PutTag {
         name,
         value: vec![b'1'; bytes],
         ..PutTag::default()
     });
     let written = node.propose(put, Writer::default(), deadline).await;
-    written.expect("a single node commits the write");
+    let outcome = written
+        .expect("a single node commits the write")
+        .reply
+        .outcome;
+    assert!(!matches!(outcome, Some(Outcome::Refused(_))), "{outcome:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

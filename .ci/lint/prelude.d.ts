@@ -53,13 +53,13 @@ declare namespace Prelude {
     placeOf: (error: Error) => string;
 
     // run/combinators
-    cancelCombinators: (reason: unknown) => void;
+    cancelCombinators: (reason: unknown, hasEndedWait: boolean) => void;
 
     // run/nested_bytes
     nestedBytes: (result: object) => object[];
 
     // run/signals
-    cancelSignals: (reason: unknown) => void;
+    cancelSignals: (reason: unknown) => boolean;
     reviewSignals: () => boolean;
     withdrawnSignals: () => number[];
   }

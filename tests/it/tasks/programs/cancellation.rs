@@ -32,6 +32,7 @@ async fn combinators_pass_a_cancellation_on() {
         "Promise.allSettled([signal('finance'), signal('legal')])",
         "Promise.all([Promise.allSettled([1, sleep('1d')])])",
         "(class extends Promise {}).allSettled([signal('finance')])",
+        "Promise.allSettled([post('hold'), signal('legal')])",
         "Promise.any([signal('finance'), sleep('1d')])",
         "Promise.race([signal('finance'), sleep('1d')])",
     ];

@@ -8,9 +8,23 @@ const { allSettled, any } = /** @type {any} */ (Promise);
 
 /** The reason of the heap's latest cancellation. @type {unknown} */
 let latestReason;
+/** Whether that cancellation ended a `sleep` or a `signal`. */
+let hasEndedWait = false;
 
-internal.cancelCombinators = (reason) => {
+internal.cancelCombinators = (reason, endedWait) => {
   latestReason = reason;
+  hasEndedWait = endedWait;
+};
+
+/**
+ * Whether the results of `allSettled` are those of a batch of calls that partly succeeded. Only these results tell the
+ * clean-up what to undo, so they are delivered.
+ * @param {any} results
+ */
+const isPartialBatch = (results) => {
+  if (hasEndedWait) return false;
+  for (let i = 0; i < results.length; i++) if (results[i].status === "fulfilled") return true;
+  return false;
 };
 
 /**
@@ -24,7 +38,7 @@ const combine = (combinator, receiver, iterable) => {
   return PromisePrototypeThen(
     combined,
     (/** @type {unknown} */ value) => {
-      if (latestReason !== earlierReason) throw latestReason;
+      if (latestReason !== earlierReason && !(combinator === allSettled && isPartialBatch(value))) throw latestReason;
       return value;
     },
     (/** @type {unknown} */ error) => {

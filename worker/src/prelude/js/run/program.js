@@ -134,10 +134,11 @@ internal.resumeProgram = () => {
 
 internal.cancelProgram = () => {
   const reason = new DOMException("The task is cancelled", "AbortError");
+  const wasSleeping = MapPrototypeGetSize(sleeps) > 0;
   ReflectApply(forEach, sleeps, [({ end }) => end(reason)]);
   // A timer can't be told, and may not fire either.
   clearTimers();
   endCalls(reason);
-  internal.cancelSignals(reason);
-  internal.cancelCombinators(reason);
+  const wasWaiting = internal.cancelSignals(reason);
+  internal.cancelCombinators(reason, wasSleeping || wasWaiting);
 };

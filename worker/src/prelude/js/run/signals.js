@@ -276,11 +276,12 @@ internal.clearTimers = () => {
   forgetAll();
 };
 
-/** Rejects every wait, withdrawn ones too. @param {unknown} reason */
+/** Rejects every wait, withdrawn ones too, and returns whether there was one. @param {unknown} reason */
 internal.cancelSignals = (reason) => {
   const cancelled = waits;
   waits = list();
   for (let i = 0; i < cancelled.length; i++) settle(cancelled[i], cancelled[i].reject, reason);
+  return cancelled.length > 0;
 };
 
 pauseHooks[pauseHooks.length] = () => {

@@ -11,7 +11,7 @@ import time
 
 import environment
 from catalog import FIRST_TIER, PARTS, ROOT, SUITES, Suite
-from jobs import CLEANUP_SECS
+from jobs import CLEANUP_SECS, STOP_SIGNALS
 
 
 def print_list() -> None:
@@ -61,8 +61,15 @@ def passes(suite: Suite, options: argparse.Namespace) -> bool:
         return False
     filters = [word.format(text) for text in options.filters for word in suite.filter.split()]
     command = ["bash", "-euo", "pipefail", "-c", suite.command, suite.name, *filters, *options.extra]
-    process = subprocess.Popen(command, cwd=ROOT, env=variables)
+    # A stop signal during the start would skip the wait below, so it is held until then.
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+
+    def restore_mask() -> None:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+    process = subprocess.Popen(command, cwd=ROOT, env=variables, preexec_fn=restore_mask)
     try:
+        restore_mask()
         return process.wait() == 0
     finally:
         # A stop signal reaches the whole process group, and CI kills whatever remains when this process exits.

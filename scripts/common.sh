@@ -105,7 +105,7 @@ check_v8_library() {
     [[ ! -e $target/worker/$triple/worker/worker ]] || return 0
     mkdir -p "$target"
     # The defaults are those of .cargo/config.toml.
-    report=$(cd "$root/worker-protocol" && rustc --edition 2024 build.rs -o "$target/check-v8" &&
+    report=$(cd "$root/crates/worker-protocol" && rustc --edition 2024 build.rs -o "$target/check-v8" &&
         TARGET=$triple OUT_DIR=$target RUSTY_V8_MIRROR=${RUSTY_V8_MIRROR-$root/../shared/v8} \
             RUSTY_V8_MIRROR_FALLBACK=${RUSTY_V8_MIRROR_FALLBACK-1} "$target/check-v8")
     [[ $report != *cargo::error=* ]] || fail "${report#*cargo::error=}"

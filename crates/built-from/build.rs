@@ -27,7 +27,7 @@ fn main() {
 fn commit_from_git() -> Option<String> {
     // The sources may be inside an unrelated repository.
     if env::var("PROFILE").ok()? != "release"
-        || git(&["rev-parse", "--show-prefix"])? != "built-from/"
+        || git(&["rev-parse", "--show-prefix"])? != "crates/built-from/"
     {
         return None;
     }

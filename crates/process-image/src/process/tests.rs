@@ -1,6 +1,6 @@
 //! Tests for scanning and reading the memory of real forks.
 
-#[path = "../../../tests/it/support/skip.rs"]
+#[path = "../../../../tests/it/support/skip.rs"]
 mod skip;
 
 use super::*;

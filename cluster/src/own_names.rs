@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use crate::files::{is_number, remove_own_entries};
+use base::files::{is_number, remove_own_entries};
 
 /// Returns the number in the name of a log segment.
 pub(crate) fn segment_number(name: &str) -> Option<u64> {

@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 
 use axum::Json;
 use axum::response::{IntoResponse as _, Response};
+use base::erased::spawn_blocking;
 use common::caller::Caller;
-use common::erased::spawn_blocking;
 use common::error_code::ErrorCode;
 use common::fair_semaphore::FairSemaphore;
 use serde::{Deserialize, Serialize};

@@ -78,7 +78,7 @@ pub async fn create(
 
 /// Validates the body field `name`. The service would report the error for the field `session`.
 pub fn check_name(name: &str) -> Result<(), Problem> {
-    if cluster::state::is_name(name) {
+    if base::names::is_name(name) {
         return Ok(());
     }
     let error = Error::Name { bytes: name.len() };

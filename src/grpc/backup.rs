@@ -20,7 +20,7 @@ impl BackupService {
     }
 }
 
-#[cluster::erased::grpc_service]
+#[base::erased::grpc_service]
 impl Backup for BackupService {
     type SaveStream = BoxStream<'static, Result<SaveBackupReply, Status>>;
 

@@ -27,7 +27,7 @@ impl BlobsService {
     }
 }
 
-#[cluster::erased::grpc_service]
+#[base::erased::grpc_service]
 impl blobs_server::Blobs for BlobsService {
     async fn put(
         &self,

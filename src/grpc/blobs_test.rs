@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::files::free_bytes;
+use base::files::free_bytes;
 use cluster::membership::ChangeError;
 use cluster::node::{Cluster, DiskLevel, Options};
 use cluster::proto::blobs_server::BlobsServer;

@@ -127,7 +127,7 @@ impl ForwardService {
     }
 }
 
-#[cluster::erased::grpc_service]
+#[base::erased::grpc_service]
 impl forward_server::Forward for ForwardService {
     async fn call(
         &self,

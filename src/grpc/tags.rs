@@ -62,7 +62,7 @@ impl TagsService {
 
 type Reply<T> = Result<Response<T>, Status>;
 
-#[cluster::erased::grpc_service]
+#[base::erased::grpc_service]
 impl tags_server::Tags for TagsService {
     async fn put(&self, request: Request<PutTagRequest>) -> Reply<PutTagResponse> {
         audit_tag(&request.get_ref().name);

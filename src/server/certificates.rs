@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use cluster::peers::{CertificateHealth, Credentials, HttpCertificate, TlsError, ValidityError};
+use base::credentials::Credentials;
+use base::erased::spawn_blocking;
+use base::tls::{CertificateHealth, HttpCertificate, TlsError, ValidityError};
 use common::config::HttpConfig;
-use common::erased::spawn_blocking;
 use tokio::signal::unix::Signal;
 
 /// How often the certificate files are checked for changes.

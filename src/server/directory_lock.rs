@@ -6,9 +6,9 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cluster::files::{create_directory, is_out_of_space};
+use base::files::{create_directory, is_out_of_space};
+use base::unix_socket;
 use cluster::node::release_reserved_inodes;
-use cluster::unix_socket;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::Instant;
 

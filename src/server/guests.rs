@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::erased;
+use base::erased;
 use service::Services;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::Semaphore;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::http::{Request, header};
 use axum::response::{IntoResponse as _, Response};
-use cluster::peers::HttpCertificate;
+use base::tls::HttpCertificate;
 use common::error_code::ErrorCode;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;

@@ -22,11 +22,11 @@ use std::io::{self, Write as _};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use ::cluster::peers::HttpCertificate;
 use anyhow::Context as _;
 use axum::Router;
+use base::erased;
+use base::tls::HttpCertificate;
 use common::config::Config;
-use common::erased;
 use service::Services;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};

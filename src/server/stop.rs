@@ -2,7 +2,7 @@
 
 use std::{io, process};
 
-use common::erased;
+use base::erased;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 

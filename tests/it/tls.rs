@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use axum::body::Body;
 use axum::http::Request;
-use cluster::peers::{HttpCertificate, HttpTlsFiles};
+use base::tls::{HttpCertificate, HttpTlsFiles};
 use common::net::http_client::{HttpClient, read_body};
 use common::net::proxy::Proxies;
 use rcgen::{BasicConstraints, Certificate, CertificateParams, IsCa, KeyPair};

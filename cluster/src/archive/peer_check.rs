@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use crate::erased::boxed;
-use crate::ids::NodeName;
+use base::cluster_settings::Peer;
+use base::credentials::Credentials;
+use base::erased::boxed;
+use base::ids::NodeName;
+
 use crate::membership::identify_all;
-use crate::node::Peer;
-use crate::peers::{Credentials, Identity, Peers};
+use crate::peers::{Identity, Peers};
 use crate::proto::IdentifyRequest;
 
 /// Delay between two rounds of polling the peers.

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use base::clock::now_ms;
+use base::erased::{boxed, spawn_blocking};
+use base::ids::{ClusterId, NodeName};
 use bytes::Bytes;
 
 use super::{LogChunk, RestoreError};
-use crate::clock::now_ms;
 use crate::command::Command;
-use crate::erased::{boxed, spawn_blocking};
-use crate::ids::{ClusterId, NodeName};
 use crate::log::{LogOptions, LogStore};
 use crate::membership::{Directory, MembershipState};
 use crate::proto::command::Kind;

@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
+use base::ids::ClusterId;
+
 use super::LogChunkError;
-use crate::ids::ClusterId;
 use crate::membership::{DirectoryError, MarkerError};
 use crate::state::{OpenError, StoreError};
 

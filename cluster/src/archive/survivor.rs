@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use base::erased::boxed;
+use base::ids::{ClusterId, NodeName};
+
 use super::{LogChunk, RestoreError};
-use crate::erased::boxed;
-use crate::ids::{ClusterId, NodeName};
 use crate::log::{LogOptions, LogStore};
 use crate::membership::{Directory, Marker, MembershipState};
 use crate::proto::BlobRecord;

@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use base::names::Name;
+
 use super::{Downtime, Liveness};
-use crate::names::Name;
 use crate::proto::command::Kind;
 use crate::proto::{DeleteSession, SessionRecord};
 use crate::state::{PAGE_ROWS_MAX, PREVIOUS_HEAPS_LEVEL, StateReader, StoreError};

@@ -1,6 +1,7 @@
 //! Keeps schedules running when the time goes back, without firing an occurrence twice.
 
-use crate::clock::OFFSET_MS_MAX;
+use base::clock::OFFSET_MS_MAX;
+
 use crate::proto::command::Kind;
 use crate::proto::{RewindSchedule, TaskRecord, TaskState};
 use crate::schedule::Schedule;

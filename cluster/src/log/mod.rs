@@ -35,6 +35,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 
+use base::erased::spawn_blocking;
 use openraft::storage::IOFlushed;
 use tokio::sync::oneshot;
 use tracing::warn;
@@ -48,7 +49,6 @@ pub use self::metrics::LogMetrics;
 use self::segment::{Directory, at, during};
 use self::shared::{Op, Shared, permits};
 use self::writer::{LogSummary, Writer};
-use crate::erased::spawn_blocking;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 
 /// Maximum size of one entry, in bytes.

@@ -6,12 +6,12 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use base::files::{create_directory, is_in_memory};
 use rustix::fs::{FallocateFlags, FlockOperation};
 use rustix::io::Errno;
 
 use super::error::{OpenError, Operation};
 use super::format::SegmentHeader;
-use crate::files::{create_directory, is_in_memory};
 
 /// The temporary name of a segment that is being created. A leftover file is deleted on open.
 const UNFINISHED: &str = "unfinished";

@@ -1,7 +1,8 @@
 //! Handles `Adopt` requests, which assign an empty node its cluster and node id.
 
+use base::ids::{ClusterId, MalformedId, NodeName};
+
 use super::marker::{Marker, MembershipState};
-use crate::ids::{ClusterId, MalformedId, NodeName};
 use crate::proto::AdoptRequest;
 
 /// A parsed `Adopt` request.

@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::cluster_settings::Peer;
+
 use super::change::Members;
 use super::change_error::ChangeError;
 use super::copies::CopyCheck;
 use super::discover::{PeerInfo, identify, identify_request};
-use crate::node::{Core, Peer};
+use crate::node::Core;
 use crate::proto::NodeRecord;
 
 /// Pause between two checks for absent members.

@@ -13,10 +13,11 @@
 
 use std::time::{Duration, Instant};
 
+use base::ids::{ClusterId, NodeName};
+
 use super::discover::{Discovery, PeerInfo, discover, identify_request};
 use super::marker::{Marker, MarkerError, MembershipState, Plan, PlannedMember};
 use super::shared_directory::SharedDirectory;
-use crate::ids::{ClusterId, NodeName};
 use crate::node::{Failure, Options, Phase};
 use crate::peers::Peers;
 use crate::proto::peer_client::PeerClient;

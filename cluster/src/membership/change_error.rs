@@ -46,7 +46,7 @@ pub enum ChangeError {
         /// The address that was contacted.
         address: String,
         /// The cluster that the node belongs to.
-        cluster_id: crate::ids::ClusterId,
+        cluster_id: base::ids::ClusterId,
     },
     /// The name is registered with a different data directory.
     #[error(

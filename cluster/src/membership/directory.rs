@@ -4,9 +4,10 @@ use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use base::files::create_directory;
+use base::ids::NodeName;
+
 use super::marker::{Marker, MarkerError, MembershipState};
-use crate::files::create_directory;
-use crate::ids::NodeName;
 
 /// A data directory that this process has locked.
 #[derive(Debug)]
@@ -230,7 +231,7 @@ impl Directory {
 }
 
 fn random_name() -> NodeName {
-    let id = crate::ids::RandomId::random().to_string();
+    let id = base::ids::RandomId::random().to_string();
     format!("node-{}", &id[..8])
         .parse()
         .expect("letters, digits and '-' form a valid name")
@@ -276,7 +277,7 @@ mod tests {
     fn only_a_removed_member_is_reset() {
         let root = tempfile::tempdir().unwrap();
         let mut directory = Directory::open(root.path(), None).unwrap();
-        let member = MembershipState::member(crate::ids::ClusterId::random(), 4);
+        let member = MembershipState::member(base::ids::ClusterId::random(), 4);
         directory.set_membership_state(member.clone()).unwrap();
         let [log, blob] =
             ["raft/00000000000000000001.log", "blobs/data"].map(|entry| root.path().join(entry));

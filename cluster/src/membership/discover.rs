@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use base::ids::{ClusterId, DirectoryId};
 use futures::future::join_all;
 use tonic::Code;
 
 use super::marker::Marker;
 use crate::architecture::Architecture;
-use crate::ids::{ClusterId, DirectoryId};
 use crate::peers::{Peers, Route};
 use crate::proto::peer_client::PeerClient;
 use crate::proto::{IdentifyReply, IdentifyRequest};

@@ -6,12 +6,13 @@
 
 use std::time::{Duration, Instant};
 
+use base::names::Writer;
 use tonic::Code;
 
 use super::change_error::ChangeError;
 use super::discover::PeerInfo;
 use crate::architecture::Architecture;
-use crate::node::{Core, Writer};
+use crate::node::Core;
 use crate::proto::admin_client::AdminClient;
 use crate::proto::command::Kind;
 use crate::proto::{ListKeysRequest, NodeDown, NodeUp};

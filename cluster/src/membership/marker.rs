@@ -4,10 +4,9 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use base::files::sync_directory;
+use base::ids::{ClusterId, DirectoryId, NodeName};
 use serde::{Deserialize, Serialize};
-
-use crate::files::sync_directory;
-use crate::ids::{ClusterId, DirectoryId, NodeName};
 
 /// The file format that this version reads and writes.
 const FORMAT: u32 = 1;

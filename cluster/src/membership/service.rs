@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::ids::DirectoryId;
 use futures::{FutureExt as _, Stream, StreamExt as _, TryStreamExt as _};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -12,7 +13,6 @@ use super::change::Members;
 use super::change_error::ChangeError;
 use super::marker::MembershipState;
 use crate::command::Command;
-use crate::ids::DirectoryId;
 use crate::leader::Load;
 use crate::node::{Attempt, COMMAND_BYTES_MAX, Core, DiskLevel, WritePolicy};
 use crate::proto::peer_server::Peer;
@@ -46,7 +46,7 @@ impl PeerService {
 
 type ProposeReplies = Pin<Box<dyn Stream<Item = Result<ProposeReply, Status>> + Send>>;
 
-#[crate::erased::grpc_service]
+#[base::erased::grpc_service]
 impl Peer for PeerService {
     async fn identify(
         &self,

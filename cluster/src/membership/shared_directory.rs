@@ -2,11 +2,11 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use base::erased::spawn_blocking;
 use tokio::sync::watch;
 
 use super::directory::Directory;
 use super::marker::{Marker, MarkerError, MembershipState};
-use crate::erased::spawn_blocking;
 
 /// A shared handle to the node's data directory. Cheap to clone.
 #[derive(Clone, Debug)]

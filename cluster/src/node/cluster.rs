@@ -5,16 +5,17 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
+use base::ids::{ClusterId, NodeName};
+use base::names::Writer;
 use tokio::sync::watch;
 
 use super::core::Core;
 use super::error::{ProposeError, ReadError};
 use super::phase::Phase;
 use super::status::Status;
-use super::writes::propose::{Committed, Quotas, Writer};
+use super::writes::propose::{Committed, Quotas};
 use crate::archive::{LogAfter, LogChunk};
-use crate::erased::boxed;
-use crate::ids::{ClusterId, NodeName};
 use crate::log::{LogError, LogMetrics};
 use crate::membership::Members;
 use crate::peers::{Listeners, Peers};

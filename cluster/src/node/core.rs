@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use base::names::Writer;
 use futures::future::BoxFuture;
 use openraft::async_runtime::{Instant as _, WatchReceiver as _};
 use tokio::sync::{Semaphore, watch};
@@ -23,7 +24,7 @@ use super::phase::{Failure, Phase};
 use super::read::ReadGate;
 use super::status::{MemberStatus, Role, Status};
 use super::writes::policy::WritePolicy;
-use super::writes::propose::{Committed, Proposer, Writer, level_for};
+use super::writes::propose::{Committed, Proposer, level_for};
 use crate::leader::{Liveness, Load};
 use crate::log::LogStore;
 use crate::membership::SharedDirectory;

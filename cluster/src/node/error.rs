@@ -28,7 +28,7 @@ pub enum StartError {
     Listen(#[from] crate::peers::ListenError),
     /// The Raft timings are invalid.
     #[error(transparent)]
-    Timings(#[from] crate::raft::TimingsError),
+    Timings(#[from] base::cluster_settings::TimingsError),
     /// The node listens on a wildcard address and has no address to advertise.
     #[error(
         "other nodes cannot connect to the wildcard address {address}: set --advertise-addr HOST:PORT"

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::clock::now_ms;
+use base::names::Writer;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
 use super::core::{Core, MemberParts};
 use super::error::ProposeError;
 use super::member_loops::PROPOSAL_TIMEOUT;
-use super::writes::propose::Writer;
-use crate::clock::now_ms;
 use crate::leader::{Downtime, IdleSessions};
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;

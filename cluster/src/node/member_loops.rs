@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::spawn_blocking;
+use base::names::Writer;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::MissedTickBehavior;
 
@@ -21,8 +23,6 @@ use super::leadership::{hand_over_loop, log_leader_changes_loop};
 use super::phase::Failure;
 use super::registration::{is_engine_outdated, register_incarnation};
 use super::task_loop::{propose_all, rewind_loop, task_loop};
-use super::writes::propose::Writer;
-use crate::erased::spawn_blocking;
 use crate::leader::Retention;
 use crate::membership::{absence_loop, finish_joint_consensus_loop};
 use crate::peers::Purpose;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use base::cluster_settings::RaftTimings;
 use openraft::async_runtime::WatchReceiver as _;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -15,7 +16,6 @@ use crate::membership::ChangeError;
 use crate::peers::Purpose;
 use crate::proto::VoteRequest;
 use crate::proto::raft_client::RaftClient;
-use crate::raft::RaftTimings;
 use crate::types::{EntryPayload, Membership};
 
 const TIMEOUT: Duration = Duration::from_secs(30);

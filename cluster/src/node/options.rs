@@ -4,12 +4,13 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use base::cluster_settings::Peer;
+use base::cluster_settings::RaftTimings;
+use base::credentials::Credentials;
+use base::ids::NodeName;
 use tokio::sync::watch;
 
 use crate::architecture::Architecture;
-use crate::ids::NodeName;
-use crate::peers::Credentials;
-use crate::raft::RaftTimings;
 
 /// A node's startup options.
 #[derive(Clone)]
@@ -71,15 +72,6 @@ pub struct Options {
     pub scrub_bytes_per_sec: u64,
     /// The details that the node registers with the cluster.
     pub facts: NodeDetails,
-}
-
-/// One of a cluster's initial members.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Peer {
-    /// The node's name.
-    pub name: NodeName,
-    /// The host:port of the node's cluster port.
-    pub address: String,
 }
 
 /// The details that a node registers with the cluster at startup.

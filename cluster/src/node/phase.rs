@@ -1,6 +1,6 @@
 //! A node's lifecycle phases and fatal failures.
 
-use crate::ids::{ClusterId, NodeName};
+use base::ids::{ClusterId, NodeName};
 
 /// A node's lifecycle phase. Only a member serves reads and writes.
 #[derive(Clone, Debug, PartialEq, Eq)]

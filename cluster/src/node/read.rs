@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use base::clock::BootTime;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::linearizable_read::LinearizerOption;
 
@@ -10,7 +11,7 @@ use super::leadership::leader::LeaderWatch;
 use crate::peers::{Peers, Purpose};
 use crate::proto::peer_client::PeerClient;
 use crate::proto::{self};
-use crate::raft::{BootTime, FollowerReadSignal, Followers};
+use crate::raft::{FollowerReadSignal, Followers};
 use crate::state::StateReader;
 use crate::types::Raft;
 

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::names::Writer;
+
 use super::member_loops::{PROPOSAL_TIMEOUT, RETRY};
-use super::{Core, Failure, Writer};
+use super::{Core, Failure};
 use crate::membership::joiner_level::check_architecture;
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;

@@ -5,6 +5,9 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use base::clock::now_ms;
+use base::erased::spawn_blocking;
+use base::ids::NodeName;
 use openraft::errors::{InitializeError, RaftError};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
@@ -27,9 +30,6 @@ use super::phase::{Failure, Phase};
 use super::read::ReadGate;
 use super::writes::policy::WritePolicy;
 use super::writes::propose::Proposer;
-use crate::clock::now_ms;
-use crate::erased::spawn_blocking;
-use crate::ids::NodeName;
 use crate::leader::{Liveness, Load};
 use crate::log::{LogOptions, LogStore};
 use crate::membership::{
@@ -70,7 +70,7 @@ impl Cluster {
         check(&options, detected_ip.is_some())?;
         let compute = options.compute;
         let rejoins = options.rejoins();
-        let raft_config = options.timings.config()?;
+        let raft_config = crate::raft::raft_config(options.timings)?;
         let (directory, name) = (options.directory.clone(), options.name.clone());
         let segment_bytes = options.log_segment_bytes;
         let free_min = options.disk_free_min;

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use base::ids::NodeName;
+
 use super::disk::DiskLevel;
 use super::phase::Phase;
-use crate::ids::NodeName;
 
 /// A node's view of the cluster. It is read from memory without any request, so it is available without a quorum.
 #[derive(Clone, Debug)]

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::clock::now_ms;
+use base::names::Writer;
 use futures::stream::{self, StreamExt as _};
 use tokio::time::MissedTickBehavior;
 
 use super::core::Core;
-use super::writes::propose::Writer;
-use crate::clock::now_ms;
 use crate::leader::{Scheduler, schedules};
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;

@@ -5,6 +5,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use base::credentials::Credentials;
+use base::unix_socket;
 use futures::future::Either;
 use http::uri::Authority;
 use http::{HeaderValue, Request};
@@ -13,7 +15,6 @@ use tonic::body::Body;
 use tonic::transport::{Channel, Endpoint};
 use tower::Service;
 
-use super::credentials::Credentials;
 use super::gate::{CLUSTER, FROM, TO, TOKEN, WANTS_WATERMARK, WATERMARK, read};
 use super::handshake::Connector;
 use super::identity::Identity;
@@ -24,7 +25,6 @@ use super::limits::{
 use super::refusal::Refusal;
 use super::route::Route;
 use super::watermarks::LogWatermarks;
-use crate::unix_socket;
 
 /// The kind of traffic on a connection. Each kind has its own connection, to avoid head-of-line blocking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -20,11 +20,12 @@ pub fn may_have_taken_effect(status: &Status) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use base::credentials::Credentials;
     use tokio::io::AsyncReadExt as _;
     use tokio::net::TcpSocket;
 
     use super::*;
-    use crate::peers::{Credentials, PeerChannel};
+    use crate::peers::PeerChannel;
     use crate::proto::IdentifyRequest;
     use crate::proto::peer_client::PeerClient;
 

@@ -4,6 +4,8 @@ use std::future::{Ready, ready};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use base::credentials::ClusterSecret;
+use base::ids::ClusterId;
 use futures::future::Either;
 use http::{HeaderMap, HeaderValue, Request, Response};
 use tonic::Status;
@@ -12,9 +14,7 @@ use tower::{Layer, Service};
 
 use super::identity::Identity;
 use super::refusal::Refusal;
-use super::secret::ClusterSecret;
 use super::watermarks::LogWatermarks;
-use crate::ids::ClusterId;
 use crate::proto::{peer_server, raft_server};
 
 /// The header with the sender's cluster id.

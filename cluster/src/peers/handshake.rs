@@ -4,6 +4,7 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use base::tls::Tls;
 use futures::StreamExt as _;
 use futures::stream::{FuturesUnordered, Stream};
 use http::Uri;
@@ -14,7 +15,6 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::limits::{CONNECT_TIMEOUT, TLS_HANDSHAKE_TIMEOUT};
-use super::tls::Tls;
 
 /// A client-side TLS connection.
 pub(super) type ClientIo = TokioIo<tokio_rustls::client::TlsStream<TcpStream>>;

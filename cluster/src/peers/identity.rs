@@ -2,9 +2,8 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
+use base::ids::{ClusterId, NodeName};
 use http::HeaderValue;
-
-use crate::ids::{ClusterId, NodeName};
 
 /// This node's identity. Cheap to clone; all clones share their state.
 #[derive(Clone)]

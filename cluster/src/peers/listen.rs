@@ -5,15 +5,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
+use base::credentials::{Credentials, UnauthenticatedBind};
+use base::unix_socket;
 use futures::Stream;
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::connection::Connection;
-use super::credentials::{Credentials, UnauthenticatedBind};
 use super::limits::ACCEPT_RETRY_DELAY;
-use crate::unix_socket;
 
 /// A listener cannot be bound.
 #[derive(Debug, thiserror::Error)]

@@ -5,47 +5,34 @@
 
 mod channel;
 mod connection;
-mod credentials;
 mod delivery;
-mod expiry;
 mod gate;
 mod handshake;
-mod http_certificate;
 mod identity;
 mod limits;
 mod listen;
-mod pem_files;
 mod port;
 mod refusal;
 mod route;
-mod secret;
 mod serve;
-mod tls;
-mod tls_error;
 mod watermarks;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, PoisonError, RwLock};
 
+use base::credentials::Credentials;
 use tonic::Status;
 use tonic::transport::Channel;
 
 pub use self::channel::{AddressError, PeerChannel, Purpose};
-pub use self::credentials::{Credentials, UnauthenticatedBind};
 pub use self::delivery::may_have_taken_effect;
-pub use self::expiry::ValidityError;
 pub use self::gate::{Caller, Gate, GatedService};
-pub use self::http_certificate::{HttpCertificate, HttpTlsFiles};
 pub use self::identity::Identity;
 pub use self::limits::MESSAGE_BYTES_MAX;
 pub use self::listen::{ListenError, LocalSocket, listen};
-pub use self::pem_files::{CertificateHealth, without_byte_order_marks};
 pub use self::refusal::{Refusal, RefusalKind};
 pub(crate) use self::route::{Route, host_ip};
-pub use self::secret::{ClusterSecret, MalformedSecret};
 pub use self::serve::{Listeners, ServeError, serve};
-pub use self::tls::TlsFiles;
-pub use self::tls_error::{TlsError, describe_tls_failure, is_certificate_error};
 pub(crate) use self::watermarks::{LogExtent, LogWatermarks, OldCopyProof};
 use crate::types::Member;
 

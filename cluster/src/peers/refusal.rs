@@ -1,9 +1,8 @@
 //! The reasons for rejecting a request before it reaches a handler.
 
+use base::ids::ClusterId;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
-
-use crate::ids::ClusterId;
 
 /// The metadata key for the kind of refusal, so that clients need not parse the message.
 const REFUSED: &str = "mcp-v8-refused";

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::credentials::Credentials;
+use base::tls::Tls;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
@@ -11,7 +13,6 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
-use super::credentials::Credentials;
 use super::gate::Gate;
 use super::handshake::accept;
 use super::limits::{
@@ -19,7 +20,6 @@ use super::limits::{
     SERVER_PING_TIMEOUT, STREAM_WINDOW_BYTES, STREAMS_MAX,
 };
 use super::listen::{Accept, LocalSocket, connections};
-use super::tls::Tls;
 
 /// The listeners of a node.
 #[derive(Default)]

@@ -15,10 +15,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
+use base::ids::ClusterId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-
-use crate::ids::ClusterId;
 
 /// The extent of this node's own log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use base::clock::BootTime;
 use futures::{Stream, StreamExt as _};
 use openraft::errors::RPCError;
 use openraft::network::RPCTypes;
@@ -15,7 +16,6 @@ use prost::Message as _;
 use tokio::time::{Instant, Sleep, sleep_until};
 use tonic::Streaming;
 
-use super::boot_time::BootTime;
 use super::commit_notice::{DelayedCommitNotice, FollowerReadSignal};
 use super::messages::append_result;
 use super::network::Network;

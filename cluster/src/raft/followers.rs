@@ -7,7 +7,8 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::boot_time::BootTime;
+use base::clock::BootTime;
+
 use crate::majority::is_majority;
 
 /// For each node, the send time of the latest request that it acknowledged as this node's follower. Cheap to clone.

@@ -5,7 +5,6 @@
 //! of a snapshot.
 
 mod append_stream;
-mod boot_time;
 mod commit_notice;
 mod config;
 mod convert;
@@ -20,9 +19,8 @@ mod snapshot_receive;
 mod snapshot_send;
 mod vacancy;
 
-pub use self::boot_time::BootTime;
 pub use self::commit_notice::FollowerReadSignal;
-pub use self::config::{RaftTimings, TimingsError};
+pub(crate) use self::config::raft_config;
 pub use self::convert::ConvertError;
 pub use self::followers::Followers;
 pub(crate) use self::leader_checks::DivergenceDetector;

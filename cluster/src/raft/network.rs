@@ -3,6 +3,8 @@
 use std::pin::Pin;
 use std::time::Duration;
 
+use base::clock::BootTime;
+use base::cluster_settings::RaftTimings;
 use futures::{Stream, StreamExt as _};
 use openraft::base::{BoxFuture, BoxStream, OptionalSend};
 use openraft::errors::{
@@ -20,11 +22,10 @@ use openraft::type_config::alias::SnapshotOf;
 use tonic::{Code, Response, Status};
 
 use super::append_stream::{InFlightAppends, Replies, Requests};
-use super::boot_time::BootTime;
 use super::commit_notice::FollowerReadSignal;
 use super::followers::Followers;
 use super::messages::transfer_response;
-use super::{ConvertError, LeaderMute, RaftTimings, snapshot_send};
+use super::{ConvertError, LeaderMute, snapshot_send};
 use crate::peers::{MESSAGE_BYTES_MAX, PeerChannel, Peers, Purpose};
 use crate::proto::raft_client::RaftClient;
 use crate::state::SnapshotFile;

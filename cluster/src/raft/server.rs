@@ -74,7 +74,7 @@ where
     }
 
     /// Rejects vote requests for `time` from now. This incarnation does not know which leader the previous one
-    /// acknowledged, and that leader may still be serving lease reads ([`super::RaftTimings::read_lease`]).
+    /// acknowledged, and that leader may still be serving lease reads ([`base::cluster_settings::RaftTimings::read_lease`]).
     #[must_use]
     pub(crate) fn votes_after(mut self, time: Duration) -> Self {
         self.votes_from = Instant::now() + time;

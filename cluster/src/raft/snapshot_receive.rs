@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use base::erased::spawn_blocking;
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use tokio::sync::mpsc;
@@ -11,7 +12,6 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use super::ConvertError;
-use crate::erased::spawn_blocking;
 use crate::proto::snapshot_chunk::Part;
 use crate::proto::{SnapshotBegin, SnapshotChunk};
 use crate::state::{SnapshotFile, SnapshotWriter};

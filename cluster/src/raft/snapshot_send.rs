@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use base::erased::spawn_blocking;
 use bytes::BytesMut;
 use openraft::errors::{RPCError, StreamingError, Unreachable};
 use openraft::network::RPCTypes;
@@ -14,7 +15,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 
 use super::network::Network;
-use crate::erased::spawn_blocking;
 use crate::peers::Purpose;
 use crate::proto::snapshot_chunk::Part;
 use crate::proto::{self, SnapshotChunk};

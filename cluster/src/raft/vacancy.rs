@@ -8,7 +8,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::RaftTimings;
+use base::cluster_settings::RaftTimings;
 
 /// Tracks whether this node considers the leadership vacant. Cheap to clone.
 #[derive(Clone, Debug, Default)]

@@ -1,8 +1,8 @@
 //! What an erasure covers, and what it waits for.
 
+use base::names::Name;
 use sha2::{Digest as _, Sha256};
 
-use crate::names::Name;
 use crate::proto::{ErasureKind, ErasurePhase, ErasureRecord, ErasureTarget};
 
 /// Maximum number of session ids in a target. Older sessions of the name are found through the reflog.

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use base::erased::spawn_blocking;
 use tokio::sync::watch;
 
 use super::blob_changes::BlobChanges;
@@ -23,7 +24,6 @@ use super::store::{OpenError, Store, StoreError};
 use super::table::Table;
 use super::task_queue::TaskQueue;
 use super::templates::TemplateIndex;
-use crate::erased::spawn_blocking;
 use crate::proto::{NodeRecord, Reply};
 use crate::types::{Entry, LogId, SnapshotMeta};
 

@@ -7,12 +7,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use base::names::Name;
 use bytes::Bytes;
 use prost::Message as _;
 
 use super::store::{Store, StoreError};
 use super::table::{self, Table};
-use crate::names::Name;
 use crate::proto::{CommitRecord, SessionRecord};
 
 /// Maximum number of changed rows to track. Beyond it, the next search rebuilds the index.

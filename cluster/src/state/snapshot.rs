@@ -36,7 +36,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// Writes a snapshot of the paused state. Fails with `NoRoom` or `NoInodes` if the disk has too little free space.
 pub(super) fn write(paused: &PausedState, into: &Snapshots) -> Result<SnapshotFile, StoreError> {
     let mut writer = SnapshotWriter::create(into.path()).map_err(|error| {
-        if crate::files::is_out_of_space(&error) {
+        if base::files::is_out_of_space(&error) {
             StoreError::NoInodes
         } else {
             error.into()

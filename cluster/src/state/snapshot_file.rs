@@ -6,9 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use base::ids::RandomId;
 use sha2::{Digest as _, Sha256};
-
-use crate::ids::RandomId;
 
 /// File extension of a finished snapshot. It follows the digest in the file name.
 const FINISHED: &str = "snapshot";

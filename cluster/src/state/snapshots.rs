@@ -7,12 +7,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use base::files::{create_directory, free_bytes, sync_directory};
 use openraft::type_config::alias::SnapshotOf;
 
 use super::snapshot::SnapshotReader;
 use super::snapshot_file::SnapshotFile;
 use super::store::StoreError;
-use crate::files::{create_directory, free_bytes, sync_directory};
 use crate::types::{LogId, TypeConfig};
 
 /// A snapshot file with its log position.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use base::names::Name;
 use prost::Message as _;
 
 use super::store::{Store, StoreError};
 use super::table::Table;
-use crate::names::Name;
 use crate::proto::TemplateRecord;
 
 /// All template records, by their stored names.

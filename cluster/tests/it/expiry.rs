@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use cluster::node::{Cluster, Options, Writer};
+use base::names::Writer;
+use cluster::node::{Cluster, Options};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{ClaimSession, CreateSession, PutEngine};

@@ -2,9 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::ids::ClusterId;
-use cluster::node::{Cluster, Options, Peer};
-use cluster::peers::{Credentials, PeerChannel};
+use base::cluster_settings::Peer;
+use base::credentials::Credentials;
+use base::ids::ClusterId;
+use cluster::node::{Cluster, Options};
+use cluster::peers::PeerChannel;
 use cluster::proto::peer_client::PeerClient;
 use cluster::proto::peer_server::{self, PeerServer};
 use cluster::proto::{

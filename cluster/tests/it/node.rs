@@ -4,10 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use base::names::{Name, Writer};
 use cluster::log::{self, LogOptions, LogStore};
 use cluster::membership::DirectoryError;
-use cluster::names::Name;
-use cluster::node::{Cluster, Failure, Options, Phase, StartError, Writer};
+use cluster::node::{Cluster, Failure, Options, Phase, StartError};
 use cluster::peers::Purpose;
 use cluster::proto::command::Kind;
 use cluster::proto::raft_client::RaftClient;

@@ -8,5 +8,3 @@ pub mod fair_semaphore;
 pub mod hint;
 pub mod net;
 pub mod util;
-
-pub use cluster::{erased, unix_socket};

@@ -1,4 +1,4 @@
-//! Attributes that box the futures of async functions. `cluster::erased` exports them.
+//! Attributes that box the futures of async functions. `base::erased` exports them.
 //!
 //! `async-trait` and `async-recursion` do the same, but add bounds such as `'a: 'b`. Under such a bound, rustc does not
 //! cache its proofs of `Send` and `Sync`, and each function takes seconds to check the types of all services again.

@@ -7,9 +7,9 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use base::erased::TrackerExt as _;
 use common::caller::Owner;
 use common::config::ServerSharing;
-use common::erased::TrackerExt as _;
 use common::fair_semaphore::FairSemaphore;
 use common::util::backoff::Backoff;
 use tokio::sync::watch;

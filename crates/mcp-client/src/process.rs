@@ -5,8 +5,8 @@ use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::erased::TrackerExt as _;
 use common::config::StdioServer;
-use common::erased::TrackerExt as _;
 use supervisor::TetheredProcess;
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{ChildStderr, Command};

@@ -42,7 +42,7 @@ impl Host {
         operation: impl FnOnce(&PrivateDirectories) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let host = Arc::clone(self);
-        common::erased::spawn_blocking(move || operation(&host.directories))
+        base::erased::spawn_blocking(move || operation(&host.directories))
             .await
             .map_err(io::Error::other)?
     }

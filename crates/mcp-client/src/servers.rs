@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use base::erased::TrackerExt as _;
 use bytes::Bytes;
 use cluster::node::Cluster;
 use common::caller::{Owner, Role};
 use common::config::{Config, ServerConfig, ToolsConfig};
-use common::erased::TrackerExt as _;
 use common::net::authorities::{CaFileError, read_ca_file};
 use common::net::http_client::HttpClient;
 use common::net::proxy::Proxies;

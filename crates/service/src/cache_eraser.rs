@@ -10,8 +10,8 @@
 use std::error::Error as StdError;
 use std::time::Duration;
 
+use base::erased::boxed;
 use cluster::proto::ErasureTarget;
-use common::erased::boxed;
 
 use crate::agents::Agents;
 use crate::client_calls::ClientCalls;

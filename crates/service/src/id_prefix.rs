@@ -2,10 +2,10 @@
 //!
 //! Only the ids that the caller may see are candidates, so neither a match nor an ambiguity reveals another owner's id.
 
+use base::erased::boxed;
 use cluster::node::{Cluster, ReadError};
 use cluster::state::{StateReader, StoreError};
 use common::caller::{Caller, Owner};
-use common::erased::boxed;
 use common::error_code::{CallerError, ErrorCode};
 use common::hint::Hint;
 

@@ -1,6 +1,6 @@
 //! Key ranges for listing named resources. Owners see their own names, and admins see everyone's.
 
-use cluster::names::Name;
+use base::names::Name;
 use common::caller::{Caller, Scope};
 
 /// A contiguous range of stored names that a caller may list.

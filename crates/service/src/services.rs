@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use base::erased::boxed;
+use base::tls::HttpCertificate;
 use cluster::node::Cluster;
-use cluster::peers::HttpCertificate;
 use common::audit::Audit;
 use common::caller::{Caller, Role};
 use common::config::Config;
-use common::erased::boxed;
 use egress::Egress;
 use mcp_client::McpServers;
 use supervisor::{Options, Workers};

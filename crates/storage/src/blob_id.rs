@@ -4,8 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use aws_lc_rs::digest::{SHA256, digest};
+use base::erased::spawn_blocking;
 use bytes::Bytes;
-use common::erased::spawn_blocking;
 use common::util::hex;
 
 /// A blob's id: the SHA-256 of its contents.

@@ -9,10 +9,10 @@ use aws_sdk_s3::config::timeout::TimeoutConfig;
 use aws_sdk_s3::config::{Config, RequestChecksumCalculation, ResponseChecksumValidation};
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_s3::types::ChecksumMode;
+use base::erased::{boxed, spawn_blocking};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::{Bytes, BytesMut};
-use common::erased::{boxed, spawn_blocking};
 use md5::{Digest as _, Md5};
 use sha2::{Digest as _, Sha256};
 

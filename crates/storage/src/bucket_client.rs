@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use aws_sdk_s3::Client;
-use common::erased::boxed;
+use base::erased::boxed;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 

@@ -1,6 +1,6 @@
 //! Lists a bucket's objects.
 
-use common::erased::boxed;
+use base::erased::boxed;
 
 use super::bucket::{Bucket, COLD_STORAGE_CLASSES, Object};
 use super::bucket_error::{BucketError, BucketOperation};

@@ -6,8 +6,8 @@ use std::time::Duration;
 use aws_sdk_s3::config::Config;
 use aws_sdk_s3::primitives::ByteStream;
 use aws_sdk_s3::types::{ChecksumAlgorithm, CompletedMultipartUpload, CompletedPart};
+use base::erased::{boxed, spawn_blocking};
 use bytes::{Bytes, BytesMut};
-use common::erased::{boxed, spawn_blocking};
 use sha2::{Digest as _, Sha256};
 
 use super::bucket::{ATTEMPT_TIMEOUT_BASE, ATTEMPTS, Bucket, timeout};

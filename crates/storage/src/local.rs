@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
+use base::erased::spawn_blocking;
+use base::files::{create_directory, is_number, remove_own_entries, sync_directory};
 use bytes::Bytes;
-use cluster::files::{create_directory, is_number, remove_own_entries, sync_directory};
-use common::erased::spawn_blocking;
 
 use super::hashed_read::read_hashed;
 use super::{BlobError, BlobId, BlobStore, StoredBlob};

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use common::erased::boxed;
+use base::erased::boxed;
 use serde::{Deserialize, Serialize};
 
 use super::{BlobId, Bucket, BucketError, Claim, ClaimError, ClaimRecord};

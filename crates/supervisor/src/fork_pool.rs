@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use common::erased::TrackerExt as _;
+use base::erased::TrackerExt as _;
 use common::util::backoff::Backoff;
 use futures::FutureExt;
 use futures::future::{Fuse, FusedFuture};

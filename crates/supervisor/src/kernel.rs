@@ -9,7 +9,7 @@ use std::io::{self, Read as _};
 use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use common::erased::spawn_blocking;
+use base::erased::spawn_blocking;
 use rustix::process::{DumpableBehavior, PidfdFlags, dumpable_behavior, getpid, pidfd_open};
 
 use crate::StartError;

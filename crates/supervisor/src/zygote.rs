@@ -6,7 +6,7 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::erased::spawn_blocking;
+use base::erased::spawn_blocking;
 use futures::future::join_all;
 use worker_protocol::{
     Handoff, PROTOCOL_VERSION, Role, Start, ToWorker, ZygoteReady, from_worker, to_worker,

@@ -7,10 +7,10 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
+use base::erased::spawn_blocking;
 use bytes::Bytes;
 use cluster::proto::backup_client::BackupClient;
 use cluster::proto::{SaveBackupReply, SaveBackupRequest};
-use common::erased::spawn_blocking;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde::Serialize;
@@ -329,7 +329,7 @@ pub async fn restore(
     pauses_tasks: bool,
 ) -> Result<Exit, AdminError> {
     let name = node_id.map(str::parse).transpose();
-    let name = name.map_err(|error: cluster::ids::MalformedName| AdminError::Refused {
+    let name = name.map_err(|error: base::ids::MalformedName| AdminError::Refused {
         message: error.to_string(),
     })?;
     let target = Target {

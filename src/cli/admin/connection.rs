@@ -5,7 +5,9 @@ use std::net::TcpStream;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use cluster::peers::{Credentials, PeerChannel, is_certificate_error, may_have_taken_effect};
+use base::credentials::Credentials;
+use base::tls::is_certificate_error;
+use cluster::peers::{PeerChannel, may_have_taken_effect};
 use cluster::proto::admin_client::AdminClient;
 use cluster::proto::{AdminMember, NodeStatusReply, NodeStatusRequest, Target};
 use common::config::{CredentialSource, default_directory, is_own_directory};

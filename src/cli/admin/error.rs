@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use cluster::peers::{AddressError, describe_tls_failure};
+use base::tls::describe_tls_failure;
+use cluster::peers::AddressError;
 use common::config::CredentialsError;
 use common::error_code::ErrorCode;
 use service::executions::EXACT_CODE;

@@ -3,15 +3,14 @@
 use std::io::{self, BufWriter, Write as _};
 use std::path::PathBuf;
 
+use base::erased::spawn_blocking;
 use cluster::log::{InspectedRecord, Record, inspect};
 use cluster::types::EntryPayload;
-use common::erased::spawn_blocking;
 use serde::Serialize;
 
 use super::args::{LogArgs, OutputFormat};
 use super::error::AdminError;
-use crate::cli::Exit;
-use crate::cli::terminal;
+use crate::cli::{Exit, terminal};
 use crate::wire::rfc3339;
 
 /// One log record as printed. Empty fields are omitted.

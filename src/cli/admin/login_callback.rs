@@ -58,7 +58,7 @@ impl CallbackListener {
         let guard = stop.clone().drop_guard();
         let server = self
             .socket
-            .map(|socket| common::erased::spawn(serve(socket, filter.clone(), stop)));
+            .map(|socket| base::erased::spawn(serve(socket, filter.clone(), stop)));
         // Not tokio's stdin, whose pending read would keep the process from exiting.
         std::thread::spawn(move || read_pasted(&filter));
         let callback = callbacks.recv().await;

@@ -73,7 +73,7 @@ pub async fn recover(form: OutputFormat, args: &RecoverArgs) -> Result<Exit, Adm
         ));
     }
     let name = args.node_id.as_deref().map(str::parse).transpose();
-    let name = name.map_err(|error: cluster::ids::MalformedName| refused(error.to_string()))?;
+    let name = name.map_err(|error: base::ids::MalformedName| refused(error.to_string()))?;
     let target = Target {
         directory: args.new.clone(),
         name,

@@ -133,7 +133,7 @@ async fn query_via_endpoint(connection: &Connection, member: &AdminMember) -> Op
 impl Survey {
     /// Builds a survey in which nodes responded with these statuses.
     pub fn from_statuses(statuses: Vec<NodeStatusReply>) -> Self {
-        use cluster::peers::Credentials;
+        use base::credentials::Credentials;
         let answer = |status: &NodeStatusReply| NodeResponse {
             status: status.clone(),
             channel: PeerChannel::connect("127.0.0.1:1", &Credentials::default())

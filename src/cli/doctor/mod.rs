@@ -6,9 +6,9 @@ mod trial;
 use std::io::Write as _;
 use std::sync::Arc;
 
+use base::erased::spawn_blocking;
 use clap::{Arg, Args};
 use common::config::Config;
-use common::erased::spawn_blocking;
 use service::agents::{AgentWarning, checks};
 use service::projects;
 

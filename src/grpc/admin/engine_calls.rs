@@ -1,6 +1,6 @@
 //! The calls that manage engines and migrate their sessions.
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::{
     AddEngineReply, AddEngineRequest, EngineSuspensionReply, EngineUsageReply,
     ListEngineSessionsReply, ListEngineSessionsRequest, ListEnginesReply, MigrateSessionReply,

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::node::{ProposeError, Writer};
+use base::names::Writer;
+use cluster::node::ProposeError;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{
     CompactReply, PurgeLogReply, SetTasksPausedReply, SetTasksPausedRequest, TakeSnapshotReply,

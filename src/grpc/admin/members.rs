@@ -2,7 +2,8 @@
 
 use std::time::Instant;
 
-use cluster::node::{ProposeError, Writer};
+use base::names::Writer;
+use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{

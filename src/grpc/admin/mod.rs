@@ -73,7 +73,7 @@ macro_rules! here_or_relay {
     };
 }
 
-#[cluster::erased::grpc_service]
+#[base::erased::grpc_service]
 impl Admin for AdminService {
     async fn node_status(&self, request: Request<NodeStatusRequest>) -> Reply<NodeStatusReply> {
         here_or_relay!(self, request, Destination::Named, node_status);

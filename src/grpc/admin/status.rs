@@ -39,11 +39,11 @@ pub(super) async fn node_status(services: &Services) -> Reply<NodeStatusReply> {
     reply.programs_hindered = tasks.map_or(0, |it| it.hindered);
     reply.proposals_open = services.cluster.proposals_open() as u64;
     let cluster = &services.cluster;
-    reply.clock_offset_ms = Some(cluster::clock::offset_ms());
+    reply.clock_offset_ms = Some(base::clock::offset_ms());
     reply.certificate_expires_in_secs = cluster.peers().credentials().certificate_expires_in_secs();
     let http_certificate = services.http_certificate.as_ref();
     reply.http_certificate_expires_in_secs =
-        http_certificate.and_then(cluster::peers::HttpCertificate::expires_in_secs);
+        http_certificate.and_then(base::tls::HttpCertificate::expires_in_secs);
     add_certificate_health(services, &mut reply);
     reply.connection_errors = cluster.connection_errors();
     add_latencies(cluster, &mut reply);
@@ -91,7 +91,7 @@ fn add_certificate_health(services: &Services, reply: &mut NodeStatusReply) {
     let http = services
         .http_certificate
         .as_ref()
-        .map(cluster::peers::HttpCertificate::health)
+        .map(base::tls::HttpCertificate::health)
         .unwrap_or_default();
     reply.certificate_renewal_in_secs = cluster.renewal_in_secs;
     reply.http_certificate_renewal_in_secs = http.renewal_in_secs;

@@ -163,7 +163,7 @@ fn language(name: Option<String>) -> Result<Language, ArgumentError> {
 
 #[cfg(test)]
 mod tests {
-    use cluster::names::Name;
+    use base::names::Name;
     use serde_json::{Value, json};
     use service::code_tool::Features;
     use service::sessions::Target;

@@ -5,7 +5,7 @@ use std::future::Future;
 use axum::body::Body;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use common::erased;
+use base::erased;
 use futures::StreamExt;
 use service::client_calls::ClientCall;
 use tokio::sync::{mpsc, oneshot};

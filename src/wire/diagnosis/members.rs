@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::clock::OFFSET_MS_MAX;
+use base::clock::OFFSET_MS_MAX;
 use cluster::proto::{AdminMember, NodeStatusReply};
 
 use super::catalog::*;

@@ -74,7 +74,7 @@ async fn a_voter_fetches_no_extra_copies_when_short_of_space_or_told_not_to() {
     let flags = fleet.members[2].flags.clone();
 
     // The disk is not low yet, but has less than twice the minimum.
-    let free_mb = cluster::files::free_bytes(&fleet.members[2].directory).unwrap() >> 20;
+    let free_mb = base::files::free_bytes(&fleet.members[2].directory).unwrap() >> 20;
     fleet.members[2]
         .flags
         .push(format!("--disk-free-min-mb={}", free_mb * 7 / 10));

@@ -30,7 +30,7 @@ async fn stored_engines(fleet: &Fleet) -> usize {
 /// A low disk keeps the node from storing its engine.
 async fn start_on_low_disk(fleet: &mut Fleet) {
     let free_mb =
-        cluster::files::free_bytes(&fleet.members[0].directory).expect("the free space") >> 20;
+        base::files::free_bytes(&fleet.members[0].directory).expect("the free space") >> 20;
     fleet.add_flags(&["--disk-free-min-mb", &(2 * free_mb).to_string()]);
     fleet.start(0).await;
 }

@@ -85,7 +85,7 @@ async fn a_low_disk_allows_replacing_a_key_and_deleting_an_agent() {
     let path = format!("/api/agents/{}", agent["agent_id"].as_str().expect("an id"));
     fleet.kill(0);
     let free_mb =
-        cluster::files::free_bytes(&fleet.members[0].directory).expect("the free space") >> 20;
+        base::files::free_bytes(&fleet.members[0].directory).expect("the free space") >> 20;
     fleet.add_flags(&["--disk-free-min-mb", &(2 * free_mb).to_string()]);
     fleet.start(0).await;
     wait_for_problem(&fleet, "disk_low").await;

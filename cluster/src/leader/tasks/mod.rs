@@ -13,11 +13,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::names::Name;
+
 pub(crate) use self::scheduler::Scheduler;
 use self::timers::DueTask;
 use super::{Liveness, schedules};
 use crate::architecture::Architecture;
-use crate::names::Name;
 use crate::node::DiskLevel;
 use crate::proto::command::Kind;
 use crate::proto::{

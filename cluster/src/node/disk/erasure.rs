@@ -4,10 +4,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use base::erased::{boxed, spawn_blocking};
+use base::files::{is_number, sync_directory};
+
 use super::compaction;
 use super::maintenance::{EMPTY_STATE_BYTES, MaintenanceError};
-use crate::erased::{boxed, spawn_blocking};
-use crate::files::{is_number, sync_directory};
 use crate::node::cluster::Cluster;
 use crate::node::core::Core;
 use crate::own_names::is_snapshot;

@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use base::files::{InodeCounts, inode_counts, is_number, is_out_of_space, remove_own_entries};
+
 use super::DiskLevel;
-use crate::files::{InodeCounts, inode_counts, is_number, is_out_of_space, remove_own_entries};
 
 /// Converts `disk_free_min` to inodes. This is the default ratio of ext4.
 pub(super) const BYTES_PER_INODE: u64 = 16 << 10;

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use base::erased::{boxed, spawn_blocking};
 use openraft::async_runtime::WatchReceiver as _;
 
 use super::compaction;
-use crate::erased::{boxed, spawn_blocking};
 use crate::log::LogError;
 use crate::node::cluster::Cluster;
 use crate::node::core::Core;

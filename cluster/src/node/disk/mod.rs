@@ -33,11 +33,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 
+use base::files::free_bytes;
 use tokio::sync::watch;
 
 use self::inodes::{BYTES_PER_INODE, Inodes};
 use self::reserve::Reserve;
-use crate::files::free_bytes;
 use crate::proto::DiskForecast;
 use crate::proto::command::Kind;
 use crate::state::{CommandPolicy, LowDisk};

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::spawn_blocking;
 use tokio::time::MissedTickBehavior;
 
 use super::DiskLevel;
 use super::owner_share::{ShareEstimator, majority_share_bytes};
-use crate::erased::spawn_blocking;
 use crate::node::core::{Core, MemberParts};
 
 /// Interval between measurements. At a write rate of 1 GB/s, 250 MB can be used up between two of them.

@@ -8,9 +8,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use base::files::{free_bytes, is_in_memory};
 use rustix::fs::FallocateFlags;
-
-use crate::files::{free_bytes, is_in_memory};
 
 const FILE: &str = "reserve";
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use base::erased::spawn_blocking;
 use sha2::{Digest as _, Sha256};
 use tokio::io::AsyncReadExt as _;
 
-use crate::erased::spawn_blocking;
 use crate::node::cluster::Cluster;
 use crate::node::core::Core;
 use crate::state::{RowVerdict, SnapshotFile};

@@ -4,7 +4,8 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::erased::{boxed, spawn_blocking};
+use base::erased::{boxed, spawn_blocking};
+
 use crate::node::cluster::Cluster;
 use crate::node::core::Core;
 use crate::proto::{DiskUsageReply, NamedBytes};

@@ -1,10 +1,11 @@
-//! Chooses the cluster's time from the voters' clocks, which the probes read. `crate::clock` defines *epoch*.
+//! Chooses the cluster's time from the voters' clocks, which the probes read. `base::clock` defines *epoch*.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::clock::{self, OFFSET_MS_MAX, TOLERANCE_MS};
+use base::clock::{self, OFFSET_MS_MAX, TOLERANCE_MS};
+
 use crate::node::cluster::Cluster;
 use crate::node::core::Core;
 use crate::proto::ClockReading;

@@ -9,13 +9,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use base::cluster_settings::RaftTimings;
 use tokio::sync::watch;
 
 use super::bucket_access::BucketAccess;
 use super::round_trips::{RoundTrips, majority_latency};
 use crate::majority::is_majority;
 use crate::proto::ConnectivityReport;
-use crate::raft::{LeaderMute, RaftTimings};
+use crate::raft::LeaderMute;
 
 /// Minimum time between two probes of one peer.
 const PERIOD_MIN: Duration = Duration::from_millis(200);

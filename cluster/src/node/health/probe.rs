@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::cluster_settings::RaftTimings;
+use base::tls::describe_tls_failure;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver as _;
@@ -14,10 +16,9 @@ use super::verdicts::Monitor;
 use crate::majority::is_majority;
 use crate::node::cluster::Cluster;
 use crate::node::core::{Core, MemberParts};
-use crate::peers::{Purpose, describe_tls_failure};
+use crate::peers::Purpose;
 use crate::proto::ConnectivityReport;
 use crate::proto::peer_client::PeerClient;
-use crate::raft::RaftTimings;
 
 /// More than an Ethernet frame. A link with a wrong MTU passes heartbeats but no entries, and must not look healthy.
 const PADDING_BYTES: usize = 1600;
@@ -194,7 +195,7 @@ async fn probe(core: &Core, peer: u64, is_voter: bool) -> u64 {
         return peer;
     };
     let mut client = PeerClient::new(channel);
-    let sent_ms = crate::clock::uptime_ms();
+    let sent_ms = base::clock::uptime_ms();
     let mut own_report = core.connectivity_report();
     if is_voter {
         own_report.padding = vec![0; PADDING_BYTES];

@@ -5,6 +5,9 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
+use base::clock::now_ms;
+use base::erased::TrackerExt as _;
+use base::names::Writer;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -12,9 +15,7 @@ use super::attempt::Attempt;
 use super::policy::WritePolicy;
 use super::proposals::Proposals;
 use super::stream::WriteStream;
-use crate::clock::now_ms;
 use crate::command::Command;
-use crate::erased::TrackerExt as _;
 use crate::node::error::ProposeError;
 use crate::node::leadership::leader::{Leader, LeaderWatch};
 use crate::peers::Peers;
@@ -35,15 +36,6 @@ pub struct Committed {
     pub reply: proto::Reply,
     /// The write's log index.
     pub index: u64,
-}
-
-/// The author of a write. Both fields are empty for the cluster's internal writes.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Writer<'a> {
-    /// The authenticated caller.
-    pub principal: &'a str,
-    /// The owner of any object that the write creates; empty means `admin`.
-    pub owner: &'a str,
 }
 
 /// Looks up an owner's quota in this node's configuration.

@@ -8,12 +8,12 @@
 //! | DiscardWorkspace | | ends the reservation, and deletes the session unless it has an agent |
 //! | NodeUp, NodeDown, RemoveNode | | discards the workspaces of the incarnations that have ended |
 
+use base::names::Name;
 use bytes::Bytes;
 
 use super::{
     Abort, Context, Outcome, StoreError, Transaction, View, done, limits, nodes, require, sessions,
 };
-use crate::names::Name;
 use crate::proto::{DeleteSession, DiscardWorkspace, Reason, ReserveWorkspace, SessionRecord};
 use crate::state::{OWNER_SHARES, table};
 

@@ -18,6 +18,7 @@
 //!
 //! If the agent's task ends in any other way, the agent is failed or cancelled with it.
 
+use base::names::Name;
 use bytes::Bytes;
 
 use super::agent_rows::{self, AGENT_DATA_BYTES_MAX, require_agent};
@@ -26,7 +27,6 @@ use super::{
     Abort, Context, Outcome, Transaction, View, blobs, contributors, done, garbage, idempotency,
     limits, notifications, owners, programs, refuse, require, sessions,
 };
-use crate::names::Name;
 use crate::proto::{self, AgentRecord, AgentState, Reason, SessionRecord, TaskRecord, TaskState};
 use crate::state::table;
 

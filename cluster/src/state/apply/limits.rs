@@ -4,8 +4,8 @@
 //! This keeps a leaf of sled's tree (16 rows) below the size at which sled moves it to a separate file, which sled
 //! does not sync.
 
-/// Maximum length of a tag, session or setting name, in bytes.
-pub const NAME_BYTES_MAX: usize = 256;
+pub use base::names::is_name as name;
+
 /// Maximum length of a task, engine, heap or session id, in bytes.
 pub const ID_BYTES_MAX: usize = 64;
 /// Maximum length of a tag's value, in bytes of JSON text.
@@ -76,12 +76,12 @@ pub fn labels(labels: &std::collections::BTreeMap<String, String>) -> bool {
 
 /// Validates an owner name. The empty string means `admin`.
 pub(super) fn owner(text: &str) -> bool {
-    text.is_empty() || crate::names::is_owner(text)
+    text.is_empty() || base::names::is_owner(text)
 }
 
 /// Checks that a stored (owner-qualified) name is valid and belongs to the command's owner.
 pub(super) fn name_of(context: &super::Context<'_>, text: &str) -> bool {
-    crate::names::Name::from_stored(text).is_valid_for(context.owner)
+    base::names::Name::from_stored(text).is_valid_for(context.owner)
 }
 
 /// Validates a task's session name. `admin` keeps the looser check that predates owners.
@@ -90,11 +90,6 @@ pub(super) fn session(context: &super::Context<'_>, name: &str) -> bool {
         "" => text(name),
         _ => name_of(context, name),
     }
-}
-
-/// Validates a user-chosen name: not empty, not too long, and without control characters.
-pub fn name(text: &str) -> bool {
-    (1..=NAME_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control)
 }
 
 /// Validates an engine's V8 flags.

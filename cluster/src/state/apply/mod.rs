@@ -58,15 +58,14 @@ pub use self::approvals::{APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX,
 pub use self::history::PACKED_COMMITS_MAX;
 pub use self::idempotency::KEY_TTL_MS;
 pub use self::limits::{
-    CAPABILITIES_MAX, CODE_BYTES_MAX, DELTA_BYTES_MAX, ID_BYTES_MAX, LABELS_MAX, NAME_BYTES_MAX,
-    PACKS_MAX, REPLY_BYTES_MAX, REPORT_BYTES_MAX, SETTING_VALUE_BYTES_MAX, TAG_VALUE_BYTES_MAX,
+    CAPABILITIES_MAX, CODE_BYTES_MAX, DELTA_BYTES_MAX, ID_BYTES_MAX, LABELS_MAX, PACKS_MAX,
+    REPLY_BYTES_MAX, REPORT_BYTES_MAX, SETTING_VALUE_BYTES_MAX, TAG_VALUE_BYTES_MAX,
     TASK_INPUT_BYTES_MAX, TASK_OPTIONS_BYTES_MAX, TASK_REQUEST_BYTES_MAX, labels as are_labels,
-    name as is_name,
 };
 pub use self::notifications::NOTIFICATIONS_MAX;
 pub use self::purge::PURGED_MAX;
 pub(super) use self::task_rows::is_live as is_live_task;
-pub use self::templates::{OWNER_TEMPLATES_MAX, TEMPLATE_TEXT_BYTES_MAX, TEMPLATES_MAX};
+pub use self::templates::{OWNER_TEMPLATES_MAX, TEMPLATES_MAX};
 pub(super) use self::transaction::{Change, Transaction, View};
 pub use self::trimmed_runs::DETACHED_MAX;
 use super::StoreError;

@@ -17,13 +17,13 @@
 //! taken over its claims by then, which the fences detect. NodeDown does not touch the node's sessions or tasks, since
 //! there may be any number. Instead, `sessions` and `tasks` check the owning incarnation when another node wants one.
 
+use base::ids::NodeName;
 use prost::Message as _;
 
 use super::{
     Abort, Context, Outcome, Transaction, View, done, erasure, limits, quorum, refuse, refuse_as,
     require, settlement,
 };
-use crate::ids::NodeName;
 use crate::proto::{self, NodeRecord, Reason};
 use crate::state::{StoreError, table};
 

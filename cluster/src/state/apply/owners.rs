@@ -3,10 +3,11 @@
 //! The usage of `admin` is not tracked: it has no quota, and most of its data predates the counters. A command may
 //! carry its owner's quota, and is rejected if it would exceed it (QUOTA, `actual` = the current usage).
 
+use base::names::Name;
+
 use super::{
     Abort, Context, Outcome, StoreError, Transaction, View, done, garbage, limits, refuse, require,
 };
-use crate::names::Name;
 use crate::proto::hand_over::What;
 use crate::proto::{
     self, BlobRecord, OwnerQuota, OwnerRecord, Reason, Refused, SessionRecord, TagRecord,

@@ -207,7 +207,7 @@ pub(super) fn advance_session<V: View>(
         session.heap_id == program.session_heap
             && session.engine_id == program.engine_id
             && session.accepts_run("", Some(&task.id))
-            && crate::names::Name::from_stored(&session.name).owner() == task.owner
+            && base::names::Name::from_stored(&session.name).owner() == task.owner
     });
     let Some(mut session) = session else {
         program.session_moved_on = true;

@@ -26,12 +26,13 @@
 //!
 //! With `keeps_left`, the previous heap of a moved, deleted or replaced session is recorded (see `left_heaps`).
 
+use base::names::Name;
+
 use super::owners::Charge;
 use super::{
     Abort, Context, Outcome, Transaction, View, done, engines, garbage, idempotency, left_heaps,
     limits, nodes, owners, refuse, refuse_as, require,
 };
-use crate::names::Name;
 use crate::proto::{self, CommitRecord, EngineState, LeftBy, Reason, SessionRecord};
 use crate::state::{SESSION_IDENTITY, table};
 

@@ -11,10 +11,12 @@
 //! | MarkTemplateHeap | the heap has no commit | NOT_FOUND |
 //! | | otherwise | makes the heap its own `TemplateBase`, unless it already is |
 
+use base::cluster_settings::TEMPLATE_TEXT_BYTES_MAX;
+use base::names::Name;
+
 use super::{
     Abort, Context, Outcome, Transaction, View, done, garbage, limits, refuse, refuse_as, require,
 };
-use crate::names::Name;
 use crate::proto::{self, CommitRecord, Reason, TemplateBase, TemplateRecord};
 use crate::state::table::{self, Table};
 
@@ -22,8 +24,6 @@ use crate::state::table::{self, Table};
 pub const TEMPLATES_MAX: usize = 4096;
 /// Maximum number of templates of an owner other than `admin`.
 pub const OWNER_TEMPLATES_MAX: usize = 64;
-/// Maximum length of a template's description, and of its list of preloaded packages.
-pub const TEMPLATE_TEXT_BYTES_MAX: usize = 1024;
 
 pub(super) fn put<V: View>(
     rows: &mut Transaction<V>,

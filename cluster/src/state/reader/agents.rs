@@ -1,10 +1,10 @@
 //! Queries for agents.
 
+use base::erased::boxed;
 use bytes::Bytes;
 use tokio::sync::watch;
 
 use super::{Page, StateReader};
-use crate::erased::boxed;
 use crate::proto::{AgentEventRecord, AgentNotification, AgentRecord};
 use crate::state::store::StoreError;
 use crate::state::table::{self, Table};

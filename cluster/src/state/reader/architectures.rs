@@ -1,9 +1,10 @@
 //! Determines which engine and architecture a heap or a task needs.
 
+use base::erased::boxed;
+use base::names::Name;
+
 use super::StateReader;
 use crate::architecture::Architecture;
-use crate::erased::boxed;
-use crate::names::Name;
 use crate::proto::{NodeRecord, TaskRecord};
 use crate::state::StoreError;
 

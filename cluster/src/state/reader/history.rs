@@ -3,11 +3,11 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use base::erased::boxed;
 use bytes::Bytes;
 use tokio::sync::{broadcast, mpsc};
 
 use super::{PAGE_ROWS_MAX, Page, StateReader, decode, rows};
-use crate::erased::boxed;
 use crate::proto::{CommitRecord, IdempotencyRecord, KeyedResponse};
 use crate::state::InlineCommit;
 use crate::state::machine::blocking;

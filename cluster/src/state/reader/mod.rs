@@ -17,6 +17,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
+use base::erased::boxed;
+use base::names::Name;
 use bytes::Bytes;
 use prost::Message;
 use tokio::sync::watch;
@@ -39,8 +41,6 @@ use super::store::{CompactionStats, RowVerdict, Store, StoreError};
 use super::table::{self, Table};
 use super::task_queue::TaskQueue;
 use super::templates::TemplateIndex;
-use crate::erased::boxed;
-use crate::names::Name;
 use crate::proto::{
     BlobRecord, EngineRecord, ErasureRecord, NodeRecord, OwnerRecord, PackageRecord,
     ServerLoginRecord, SettingRecord, TagRecord,

@@ -4,11 +4,11 @@ use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use base::erased::boxed;
+use base::names::Name;
 use bytes::Bytes;
 
 use super::{Page, StateReader, decode, read_record, visit_rows};
-use crate::erased::boxed;
-use crate::names::Name;
 use crate::proto::{
     BlobFence, BlobRecord, CommitRecord, ImportPins, LeftHeapRecord, ReflogPosition,
 };

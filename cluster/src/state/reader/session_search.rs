@@ -5,9 +5,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
+
 use super::history::decode_commit;
 use super::{StateReader, decode};
-use crate::erased::boxed;
 use crate::proto::{BlobRecord, CommitRecord, ImageRecord};
 use crate::state::machine::blocking;
 use crate::state::store::{Store, StoreError};

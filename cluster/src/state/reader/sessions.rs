@@ -3,14 +3,13 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use base::erased::boxed;
+use base::names::{NAME_BYTES_MAX, Name};
 use bytes::Bytes;
 
 use super::history::decode_commit;
 use super::{Page, StateReader};
-use crate::erased::boxed;
-use crate::names::Name;
 use crate::proto::{CommitRecord, IdempotencyRecord, ImageRecord, LeftHeapRecord, SessionRecord};
-use crate::state::NAME_BYTES_MAX;
 use crate::state::machine::blocking;
 use crate::state::store::StoreError;
 use crate::state::table::{self, Table};

@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use base::erased::boxed;
 use bytes::Bytes;
 use tokio::sync::watch;
 
 use super::{Page, StateReader, rows};
-use crate::erased::boxed;
 use crate::proto::{TaskCounts, TaskRecord, TaskState};
 use crate::state::machine::blocking;
 use crate::state::store::StoreError;

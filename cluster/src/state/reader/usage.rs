@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use base::names::Name;
 use bytes::Bytes;
 
 use super::session_search::HistorySizes;
 use super::{PAGE_ROWS_MAX, StateReader, decode, visit_rows};
-use crate::names::Name;
 use crate::proto::{
     BlobRecord, CommitRecord, DiskUsageReply, EngineRecord, ImageRecord, NamedBytes, PackageRecord,
     SessionRecord,

@@ -8,12 +8,12 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
+use base::files::sync_directory;
 use bytes::Bytes;
 use prost::Message as _;
 
 use super::key_filter::KeyFilter;
 use super::{OpenError, StoreError};
-use crate::files::sync_directory;
 use crate::proto;
 use crate::state::hash::StateHash;
 use crate::state::table::{self, HEADER_KEY, Table};

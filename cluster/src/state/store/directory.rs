@@ -7,9 +7,10 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use base::files::{create_directory, sync_directory};
+
 use super::base::{Base, DATA, Header};
 use super::{OpenError, StoreError};
-use crate::files::{create_directory, sync_directory};
 
 const CURRENT: &str = "CURRENT";
 const CURRENT_NEW: &str = "CURRENT.new";
@@ -110,7 +111,7 @@ impl Directory {
             let name = entry?.file_name();
             numbers.extend(
                 name.to_str()
-                    .filter(|name| crate::files::is_number(name))
+                    .filter(|name| base::files::is_number(name))
                     .and_then(|name| name.parse::<u64>().ok()),
             );
         }

@@ -5,7 +5,8 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use cluster::node::{Cluster, Writer};
+use base::names::Writer;
+use cluster::node::Cluster;
 use cluster::proto::{self, command::Kind, reply::Outcome};
 use cluster::state::StateReader;
 

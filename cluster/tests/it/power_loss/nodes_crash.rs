@@ -9,8 +9,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::names::Name;
-use cluster::node::{Cluster, Options, Peer, Writer};
+use base::cluster_settings::Peer;
+use base::names::{Name, Writer};
+use cluster::node::{Cluster, Options};
 use cluster::proto::command::Kind;
 use cluster::proto::{NodeRecord, PutTag, reply::Outcome};
 use futures::future::{join_all, try_join_all};

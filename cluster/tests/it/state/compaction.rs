@@ -63,7 +63,7 @@ async fn compaction_shrinks_state_and_preserves_rows() {
     );
     let page = stage
         .reader
-        .tags(&cluster::names::Name::from_stored(""), None, 1000)
+        .tags(&base::names::Name::from_stored(""), None, 1000)
         .await
         .expect("read the state");
     assert_eq!(page.rows.len(), 10);

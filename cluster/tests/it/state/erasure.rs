@@ -1,6 +1,6 @@
 //! Tests of erasure: its plans, its fence and its progress.
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::{self, ErasurePhase, ErasureStep, ErasureTarget, command::Kind};
 use cluster::state::{ERASURES, Table};
 use prost::Message as _;

@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use base::names::Writer;
 use cluster::command::Command;
-use cluster::node::{Cluster, Options, ProposeError, Writer};
+use cluster::node::{Cluster, Options, ProposeError};
 use cluster::proto::reply::Outcome;
 use cluster::proto::{self, command::Kind};
 use cluster::state::LEVEL;

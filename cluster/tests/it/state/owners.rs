@@ -1,7 +1,7 @@
 //! Tests that each owner's usage counters match a full recount, and that quotas are never exceeded.
 
+use base::names::Name;
 use cluster::command::Command;
-use cluster::names::Name;
 use cluster::proto::command::Kind;
 use cluster::proto::hand_over::What;
 use cluster::proto::{self, KeyRole, OwnerRecord, Quota, TaskState};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::TaskState;
 use cluster::state::StateReader;
 use proptest::prelude::*;

@@ -402,7 +402,7 @@ async fn commit_and_task_finish_are_atomic() {
     let session = tasks
         .stage
         .reader
-        .session_by_name(&cluster::names::Name::from_stored("session-0"))
+        .session_by_name(&base::names::Name::from_stored("session-0"))
         .await;
     let session = session.unwrap().expect("the prelude claims the session");
     tasks.create("a", |_| {}).await;

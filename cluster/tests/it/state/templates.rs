@@ -1,6 +1,6 @@
 //! Tests of the state transitions of templates, and builders for their commands.
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::{self, command::Kind};
 use cluster::state::{OWNER_TEMPLATES_MAX, TEMPLATES};
 

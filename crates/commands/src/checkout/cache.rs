@@ -5,7 +5,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use common::erased::{boxed, spawn_blocking};
+use base::erased::{boxed, spawn_blocking};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 

@@ -32,8 +32,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use base::erased::boxed;
 use common::config::{CommandsConfig, NetConfig};
-use common::erased::boxed;
 use egress::Egress;
 use egress::policy::Policy;
 use tempfile::TempDir;

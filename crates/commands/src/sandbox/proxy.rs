@@ -9,8 +9,8 @@ use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use base::erased;
 use bytes::Bytes;
-use common::erased;
 use common::net::proxy::Proxy as ParentProxy;
 use egress::policy::{Destination, Policy};
 use egress::{Egress, Failure, FailureCode, TaskLease};

@@ -10,9 +10,9 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 
+use base::erased::boxed;
+use base::unix_socket;
 use common::config::{CommandLimits, CommandsConfig, NetConfig};
-use common::erased::boxed;
-use common::unix_socket;
 use egress::{Egress, EgressError};
 use serde::Serialize;
 

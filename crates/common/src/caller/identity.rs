@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 /// Maximum length of an owner's name, in bytes.
-pub use cluster::names::OWNER_BYTES_MAX;
+pub use base::names::OWNER_BYTES_MAX;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -87,7 +87,7 @@ impl FromStr for Owner {
     fn from_str(text: &str) -> Result<Self, MalformedOwner> {
         match text {
             Self::ADMIN => Ok(Self::default()),
-            text if cluster::names::is_owner(text) => Ok(Self(text.into())),
+            text if base::names::is_owner(text) => Ok(Self(text.into())),
             _ => Err(MalformedOwner),
         }
     }

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use cluster::peers::HttpTlsFiles;
+use base::tls::HttpTlsFiles;
 
 /// The HTTP listeners, and the hosts and origins that they accept.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::peers::HttpTlsFiles;
+use base::tls::HttpTlsFiles;
 
 use super::limits::capacity::{Capacity, CapacityInputs};
 use super::range::{Range, number};

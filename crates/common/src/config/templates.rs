@@ -1,6 +1,6 @@
 //! The `[templates]` table and `--preload`.
 
-use cluster::state::TEMPLATE_TEXT_BYTES_MAX;
+use base::cluster_settings::TEMPLATE_TEXT_BYTES_MAX;
 use schemars::JsonSchema;
 use serde::Deserialize;
 

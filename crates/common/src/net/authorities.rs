@@ -63,7 +63,7 @@ pub fn read_ca_file(
         cause,
     };
     let contents = std::fs::read(path).map_err(|error| unreadable(pem::Error::Io(error)))?;
-    let contents = cluster::peers::without_byte_order_marks(&contents);
+    let contents = base::tls::without_byte_order_marks(&contents);
     let found = CertificateDer::pem_slice_iter(&contents);
     let found: Vec<_> = found.collect::<Result<_, _>>().map_err(unreadable)?;
     let (usable, _) = RootCertStore::empty().add_parsable_certificates(found.iter().cloned());

@@ -11,8 +11,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::Body;
+use base::erased::{boxed, spawn_blocking};
+use base::tls::{describe_tls_failure, is_certificate_error};
 use bytes::{Bytes, BytesMut};
-use cluster::peers::{describe_tls_failure, is_certificate_error};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http_body_util::BodyExt as _;
@@ -33,7 +34,6 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tower::{Service as _, service_fn};
 use url::Host;
 
-use crate::erased::{boxed, spawn_blocking};
 use crate::net::authorities::client_config;
 use crate::net::proxy::{Proxies, Proxy};
 use crate::util::error_chain::error_chain;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-pub use cluster::clock::{corrected_ms, now_ms};
+pub use base::clock::{corrected_ms, now_ms};
 use jiff::Timestamp;
 
 /// The cluster's time. Do not compare it with the times of files, which come from the system clock.

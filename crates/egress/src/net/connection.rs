@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use axum::http::header::{HOST, PROXY_AUTHORIZATION};
 use axum::http::uri::Authority;
 use axum::http::{HeaderValue, Request, Response, StatusCode, Uri, response};
-use common::erased;
+use base::erased;
 use futures::FutureExt as _;
 use futures::future::poll_fn;
 use hyper::body::Incoming;

@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use axum::http::header::{ACCEPT_ENCODING, LOCATION, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, response};
+use base::erased::boxed;
 use common::caller::Principal;
-use common::erased::boxed;
 use hyper::ext::ReasonPhrase;
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};

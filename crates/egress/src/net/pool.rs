@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use base::erased;
 use common::caller::Principal;
-use common::erased;
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep};
 

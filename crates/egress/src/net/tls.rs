@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use common::erased::spawn_blocking;
+use base::erased::spawn_blocking;
 use common::net::authorities::{client_config, read_ca_file};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::OnceCell;

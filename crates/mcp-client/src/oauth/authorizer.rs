@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use base::erased::TrackerExt as _;
 use cluster::proto::ServerLoginRecord;
 use common::config::{HttpServer, OAuthGrant, OAuthSettings, ServerTransport};
-use common::erased::TrackerExt as _;
 use common::util::error_chain::error_chain;
 use rmcp::transport::auth::AuthError;
 use tokio::sync::watch;

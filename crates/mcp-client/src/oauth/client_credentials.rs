@@ -1,7 +1,7 @@
 //! The client credentials grant. Each node requests its own token and holds it only in memory.
 
+use base::erased::spawn_blocking;
 use common::config::SigningAlgorithm;
-use common::erased::spawn_blocking;
 use rmcp::transport::auth::{AuthError, ClientCredentialsConfig, JwtSigningAlgorithm};
 use serde_json::json;
 use tokio::runtime::Handle;

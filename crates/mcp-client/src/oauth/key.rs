@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::hmac;
+use base::erased::spawn_blocking;
 use common::config::SecretText;
-use common::erased::spawn_blocking;
 
 /// The environment variable with the keys that encrypt logins.
 pub const LOGIN_KEY_VARIABLE: &str = "MCP_V8_LOGIN_KEY";

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use cluster::node::{Cluster, ProposeError, Writer};
+use base::names::Writer;
+use cluster::node::{Cluster, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{PutServerLogin, Reason, ServerLoginRecord};

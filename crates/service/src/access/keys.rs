@@ -2,7 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cluster::node::{Cluster, ProposeError, Writer};
+use base::names::Writer;
+use cluster::node::{Cluster, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::{DeleteKey, KeyRecord, KeyRole, PutKey, Reason, Refused};
 use common::audit::AuditNote;

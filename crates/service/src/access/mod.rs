@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use axum::http::{HeaderMap, header};
+use base::erased::{self, boxed};
 use cluster::node::Cluster;
 use cluster::state::CallerKeys;
 use common::caller::Identity;
 use common::config::AccessConfig;
-use common::erased::{self, boxed};
 use common::fair_semaphore::FairSemaphore;
 use common::util::clock;
 use rustix::process::{Resource, getrlimit};

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use base::erased::{self, boxed};
 use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{AgentRecord, RecordApply};
 use cluster::state::PROJECT_GUARDS;
 use common::caller::{Caller, Owner};
-use common::erased::{self, boxed};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio_util::task::AbortOnDropHandle;

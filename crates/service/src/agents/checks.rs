@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use base::erased::{boxed, spawn_blocking};
 use commands::{HostEnvironment, ToolchainStatus, ToolchainSurvey};
 use common::caller::Caller;
 use common::config::Config;
-use common::erased::{boxed, spawn_blocking};
 use models::{Message, Model, Models, Request};
 
 use super::{AgentWarning, Agents};

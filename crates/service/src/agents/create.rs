@@ -1,12 +1,12 @@
 //! Creates and forks agents, and sends them messages.
 
+use base::erased::{self, boxed};
 use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CreateAgent, CreateTask, MessageAgent};
 use cluster::state::{AGENTS, CONTRIBUTORS, PROJECT_GUARDS};
 use common::caller::{Caller, Owner};
-use common::erased::{self, boxed};
 
 use super::draft::Draft;
 use super::events::{StoredEvent, senders};

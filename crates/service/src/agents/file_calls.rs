@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::names::Name;
-use common::erased::spawn_blocking;
+use base::erased::spawn_blocking;
+use base::names::Name;
 use common::error_code::{CallerError as _, ErrorCode};
 use tokio_util::sync::CancellationToken;
 

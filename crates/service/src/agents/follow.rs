@@ -4,8 +4,8 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use base::erased::boxed;
 use common::caller::Caller;
-use common::erased::boxed;
 use common::util::backoff::Backoff;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;

@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
+use base::erased::boxed;
 use common::caller::Caller;
-use common::erased::boxed;
 use serde::Serialize;
 use utoipa::ToSchema;
 

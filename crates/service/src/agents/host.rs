@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use base::erased;
 use cluster::proto::command::Kind;
 use cluster::proto::{AdvanceAgent, AgentRecord, AgentState, CreateTask, TaskRecord};
 use cluster::state::AGENT_RESOURCES;
 use common::caller::{Caller, Identity, Owner, Principal};
-use common::erased;
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::{now_ms, rfc3339};
 use models::{ToolResult, Usage};

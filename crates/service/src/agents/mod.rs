@@ -50,6 +50,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
@@ -58,7 +59,6 @@ use cluster::state::{AGENT_RESOURCES, PAGE_ROWS_MAX, StateReader};
 use common::audit::Audit;
 use common::caller::{Caller, Owner, Role, Scope};
 use common::config::Config;
-use common::erased::boxed;
 use common::fair_semaphore::FairSemaphore;
 use models::Models;
 use serde::{Deserialize, Serialize};

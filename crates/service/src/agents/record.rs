@@ -1,6 +1,6 @@
 //! The JSON that the service stores in an agent's record, and the caller's view of that record.
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::{AgentRecord, AgentState};
 use common::caller::Owner;
 use common::config::RunOptions;

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
+use base::erased::boxed;
 use common::caller::Caller;
-use common::erased::boxed;
 
 use super::apply::OMITTED_PATHS_MAX;
 use super::events::StoredEvent;

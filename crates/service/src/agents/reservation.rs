@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use base::erased;
 use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{DiscardWorkspace, ReserveWorkspace};
 use cluster::state::AGENT_RESOURCES;
 use common::caller::Caller;
-use common::erased;
 use common::error_code::{CallerError as _, ErrorCode};
 
 use super::{Agents, Error};

@@ -1,8 +1,8 @@
 //! Describes what a new agent's tools can use, for its system prompt.
 
+use base::erased::spawn_blocking;
 use common::caller::Caller;
 use common::config::{CommandsConfig, HostEntry, RunOptions};
-use common::erased::spawn_blocking;
 use common::util::clock::{now_ms, rfc3339};
 
 use super::{Agents, tool_role};

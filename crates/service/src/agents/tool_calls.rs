@@ -8,7 +8,7 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::{TaskRecord, TaskState};
 use common::error_code::{CallerError as _, ErrorCode};
 

@@ -1,6 +1,6 @@
 //! Validates the fields of requests to agents.
 
-use cluster::state::is_name;
+use base::names::is_name;
 use models::Model;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased;
 use cluster::archive::LogAfter;
 use cluster::node::Cluster;
-use common::erased;
 use storage::{Bucket, Claim};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -14,10 +14,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::claim_renewal::renew_claim;
 use super::continuity::continued_archive;
-use super::keys;
 use super::ownership::Ownership;
 use super::state_writer::{StateWriter, UploadedSnapshot};
-use super::{ArchiveEraser, ArchiveMetrics, ArchiveVerifier, Error, UploadSchedule};
+use super::{ArchiveEraser, ArchiveMetrics, ArchiveVerifier, Error, UploadSchedule, keys};
 use crate::archive_progress::ArchiveProgress;
 
 /// How often a node checks whether it has become the leader. This bounds how long it delays waiting callers.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::node::Cluster;
-use common::erased::boxed;
 use common::util::clock::now_ms;
 use storage::{Bucket, Claim, Object};
 

@@ -31,8 +31,8 @@ mod verifier;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::erased;
 use cluster::node::Cluster;
-use common::erased;
 use storage::{Bucket, Claim};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::node::Cluster;
-use common::erased::boxed;
 use storage::{BlobStore as _, Bucket, Claim, ClaimError, ClaimRecord, RetainedBlobs, S3Blobs};
 use tokio::sync::Semaphore;
 

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::erased::{boxed, spawn_blocking};
+use base::ids::NodeName;
 use bytes::Bytes;
 use cluster::archive::{Restore, RestoreError, RestoredCluster};
-use cluster::ids::NodeName;
-use common::erased::{boxed, spawn_blocking};
 use storage::{
     BlobId, BlobStore as _, Bucket, BucketError, Claim, ClaimRecord, RetainedBlobs,
     RetainedBlobsError, S3Blobs, StoredBlob,

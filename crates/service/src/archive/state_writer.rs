@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use base::erased::boxed;
 use cluster::node::Cluster;
 use cluster::state::{SnapshotFault, SnapshotFile, StoreError};
-use common::erased::boxed;
 use sha2::{Digest as _, Sha256};
 use storage::{Bucket, Claim, ObjectWriter};
 use tokio::io::AsyncReadExt as _;

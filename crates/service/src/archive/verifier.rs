@@ -6,9 +6,9 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::archive::LogChunk;
 use cluster::node::Cluster;
-use common::erased::boxed;
 use futures::future::try_join_all;
 use sha2::{Digest as _, Sha256};
 use storage::{Bucket, BucketError, Claim};

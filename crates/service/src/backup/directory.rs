@@ -5,10 +5,10 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use base::erased::spawn_blocking;
+use base::files::{create_directory, sync_directory};
 use bytes::Bytes;
-use cluster::files::{create_directory, sync_directory};
 use cluster::proto::BackupLosses;
-use common::erased::spawn_blocking;
 use common::util::record_file::FileError;
 use futures::{Stream, StreamExt as _};
 use storage::LocalBlobs;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::state::{PAGE_ROWS_MAX, SnapshotFile, StateReader, StoreError};
 use futures::future::join_all;
 

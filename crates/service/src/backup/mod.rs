@@ -25,9 +25,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::erased;
 use bytes::Bytes;
 use cluster::node::Cluster;
-use common::erased;
 use storage::BlobId;
 use tempfile::TempDir;
 use tokio::sync::{Mutex, mpsc};

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::{BackupHealth, SetSetting};
-use common::erased::boxed;
 use common::util::clock::now_ms;
 use prometheus::{IntCounter, IntGauge, Registry};
 use serde::{Deserialize, Serialize};

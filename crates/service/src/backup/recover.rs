@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use base::erased::{boxed, spawn_blocking};
+use base::ids::NodeName;
 use cluster::archive::{LocalBlob, Restore, RestoredCluster, SurvivorDirectory};
-use cluster::ids::NodeName;
 use cluster::proto::BlobRecord;
-use common::erased::{boxed, spawn_blocking};
 use storage::{BlobId, LocalBlobs};
 use tokio::runtime::Handle;
 

@@ -7,7 +7,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cluster::files::{create_directory, sync_directory};
+use base::files::{create_directory, sync_directory};
 use common::util::clock::now_ms;
 use storage::BlobId;
 

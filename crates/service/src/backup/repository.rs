@@ -13,9 +13,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use base::erased::spawn_blocking;
+use base::files::create_directory;
 use bytes::Bytes;
-use cluster::files::create_directory;
-use common::erased::spawn_blocking;
 use futures::Stream;
 use storage::{BlobId, BlobStore as _, LocalBlobs};
 

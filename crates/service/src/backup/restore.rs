@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
+use base::erased::{boxed, spawn_blocking};
+use base::ids::NodeName;
 use cluster::archive::{LocalBlob, Restore, RestoredCluster};
-use cluster::ids::NodeName;
-use common::erased::{boxed, spawn_blocking};
 use storage::LocalBlobs;
 use tokio::runtime::Handle;
 

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use base::erased::spawn_blocking;
 use bytes::Bytes;
 use cluster::archive::SnapshotSummary;
 use cluster::proto::backup_record::Record;
 use cluster::proto::{BackupBlob, BackupEnd, BackupHeader, BackupLosses, BackupRecord};
 use cluster::state::HISTORY_PACKS;
-use common::erased::spawn_blocking;
 use common::util::clock::now_ms;
 use common::util::record_file::Encoder;
 use storage::BlobId;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use base::erased::{self, spawn_blocking};
 use common::config::BackupConfig;
-use common::erased::{self, spawn_blocking};
 use common::util::backoff::Backoff;
 use common::util::clock::now_ms;
 use tokio::task::JoinHandle;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use common::erased::boxed;
+use base::erased::boxed;
 use storage::{BlobId, BlobStore as _, ObjectUrl, S3Blobs};
 use tempfile::TempDir;
 use tokio::io::AsyncWriteExt as _;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::CommitRecord;
 use cluster::state::{PAGE_ROWS_MAX, StateReader, StoreError};
 use storage::BlobId;

@@ -11,13 +11,13 @@
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
+use base::erased::{self, boxed};
 use cluster::proto::command::Kind;
 use cluster::proto::{
     BlobVersion, DiscardBlobs, DiscardRequest, FindPendingReply, FindPendingRequest,
 };
 use cluster::state::{PAGE_ROWS_MAX, PURGED_MAX};
 use common::caller::Owner;
-use common::erased::{self, boxed};
 use common::util::clock::now_ms;
 use futures::future::join_all;
 use storage::{BlobId, BlobStore as _};

@@ -6,10 +6,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::{boxed, spawn_blocking};
 use cluster::proto::command::Kind;
 use cluster::proto::{BlobRecord, BlobVersion, DiscardBlobs, Reason};
 use cluster::state::{PAGE_ROWS_MAX, PURGED_MAX};
-use common::erased::{boxed, spawn_blocking};
 use common::util::backoff::Backoff;
 use futures::future::join_all;
 use storage::{BlobId, BlobStore as _};

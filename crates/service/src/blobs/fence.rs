@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::{FenceBlobs, ReleaseBlobHold};
-use common::erased::boxed;
 use common::util::clock::now_ms;
 use futures::future::join_all;
 use storage::BlobId;

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use base::erased::{self, boxed};
 use cluster::proto::BlobHealth;
-use common::erased::{self, boxed};
 use prometheus::{IntGauge, Registry};
 
 use super::Blobs;

@@ -5,10 +5,10 @@ use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::node::{Cluster, ProposeError};
 use cluster::proto::BlobRecord;
 use cluster::state::PAGE_ROWS_MAX;
-use common::erased::boxed;
 use futures::future::join_all;
 use storage::{
     BlobError, BlobId, BlobStore as _, BucketBlobStatus, BucketFailure, Claim, ClaimError,

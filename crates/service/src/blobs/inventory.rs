@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use base::erased::spawn_blocking;
 use cluster::membership::BlobCensus;
 use cluster::proto::BlobRecord;
 use cluster::state::PAGE_ROWS_MAX;
 use common::config::BlobCopies;
-use common::erased::spawn_blocking;
 use common::util::clock::now_ms;
 use storage::BlobId;
 use tokio::sync::Semaphore;

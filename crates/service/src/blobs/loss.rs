@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::membership::BlobCensus;
 use cluster::proto::command::Kind;
 use cluster::proto::{BlobRecord, EngineState, Refused, SetSetting};
-use common::erased::boxed;
 use storage::BlobId;
 use tokio::sync::watch;
 

@@ -4,8 +4,8 @@
 use std::sync::Weak;
 use std::time::{Duration, Instant, SystemTime};
 
+use base::erased::boxed;
 use bytes::Bytes;
-use common::erased::boxed;
 use storage::{BlobError, BlobId, BlobStore, StoredBlob};
 use tokio::time::MissedTickBehavior;
 

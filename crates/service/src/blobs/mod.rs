@@ -31,13 +31,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
+use base::erased::{self, spawn_blocking};
+use base::names::Writer;
 use bytes::Bytes;
 use cluster::majority::is_majority;
-use cluster::node::{Cluster, DiskLevel, ProposeError, Writer};
+use cluster::node::{Cluster, DiskLevel, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::{PutBlob, Reason, Refused};
 use cluster::state::LowDisk;
-use common::erased::{self, spawn_blocking};
 use common::fair_semaphore::FairSemaphore;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;

@@ -5,10 +5,10 @@
 
 use std::time::Instant;
 
+use base::erased::boxed;
 use bytes::Bytes;
 use cluster::node::ProposeError;
 use common::caller::Owner;
-use common::erased::boxed;
 use storage::BlobId;
 
 use super::{Blobs, Error};

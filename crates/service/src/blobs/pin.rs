@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use base::erased;
 use cluster::node::{Cluster, ProposeError};
 use cluster::proto::PinImport;
 use cluster::proto::command::Kind;
 use cluster::state::IMPORT_PINS;
-use common::erased;
 
 use crate::proposal::Proposal;
 

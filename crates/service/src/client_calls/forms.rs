@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use base::erased::boxed;
 use cluster::proto::AnswerForm;
 use cluster::proto::forward_request::Call;
 use cluster::state::MCP_FORMS;
-use common::erased::boxed;
 use tokio::sync::oneshot;
 
 use super::{CallOwner, ClientCalls, Locator, lock};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::erased::boxed;
 use cluster::proto::SseMessage;
 use cluster::proto::forward_request::Call;
-use common::erased::boxed;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 

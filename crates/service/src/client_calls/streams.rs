@@ -4,9 +4,9 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::erased::boxed;
 use cluster::proto::ReadCallStream;
 use cluster::proto::forward_request::Call;
-use common::erased::boxed;
 use common::util::backoff::Backoff;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;

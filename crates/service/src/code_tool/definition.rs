@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use base::erased::{boxed, spawn_blocking};
 use common::caller::Caller;
 use common::config::{Config, ToolsConfig};
-use common::erased::{boxed, spawn_blocking};
 use serde::Serialize;
 use serde_json::{Value, json};
 use utoipa::ToSchema;

@@ -6,9 +6,9 @@
 
 use std::time::Instant;
 
+use base::erased::TrackerExt as _;
 use cluster::proto::SetSetting;
 use cluster::proto::command::Kind;
-use common::erased::TrackerExt as _;
 use common::util::hex;
 use supervisor::{EngineId, Workers};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::command::Kind;
 use cluster::proto::{EngineNotice, EngineRecord, EngineState, SetEngineState};
 use cluster::state::PAGE_ROWS_MAX;

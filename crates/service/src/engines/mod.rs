@@ -15,11 +15,11 @@ mod suspension;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::{self, TrackerExt as _, spawn_blocking};
 use cluster::architecture::Architecture;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::{EngineRecord, EngineState, PutEngine};
-use common::erased::{self, TrackerExt as _, spawn_blocking};
 use supervisor::{Engine, EngineId, EngineMetadata, Options, Workers};
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::spawn_blocking;
 use bytes::Bytes;
 use cluster::proto::{EngineRecord, EngineState};
-use common::erased::spawn_blocking;
 use storage::BlobId;
 use supervisor::{Engine, EngineError, EngineId, EngineMetadata, unpack};
 

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::{TrackerExt as _, boxed};
 use cluster::proto::{EngineRecord, EngineState};
 use cluster::state::StoreError;
-use common::erased::{TrackerExt as _, boxed};
 use common::util::backoff::Backoff;
 use supervisor::EngineId;
 

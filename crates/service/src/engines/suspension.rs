@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
+use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::{EngineRecord, EngineState, SetEngineState};
-use common::erased::boxed;
 use common::util::hex;
 
 use super::{Engines, Error, WRITE_TIMEOUT};

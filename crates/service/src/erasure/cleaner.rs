@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use base::erased::{self, boxed};
 use cluster::node::{Cluster, DiskLevel, MaintenanceError, Phase, ProposeError, ReadError};
 use cluster::proto::command::Kind;
 use cluster::proto::{
     AdvanceErasure, ConfirmErasure, ErasurePhase, ErasureRecord, ErasureStep, Reason,
 };
-use common::erased::{self, boxed};
 use common::util::backoff::Backoff;
 use common::util::error_chain::error_chain;
 use tokio_util::task::AbortOnDropHandle;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{AdvanceErasure, ErasurePhase, ErasureRecord, RetainedHeaps};
-use common::erased;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Error;

@@ -1,15 +1,15 @@
 //! An operator's requests: planning, starting and listing erasures.
 
-use cluster::names::Name;
+use base::erased::boxed;
+use base::names::{Name, is_name};
 use cluster::node::{Cluster, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{
     BeginErasure, EraseRequest, ErasureKind, ErasureRecord, ErasureStatus, ErasureTarget,
 };
-use cluster::state::{ERASURES, is_name};
+use cluster::state::ERASURES;
 use common::caller::{Caller, Owner};
-use common::erased::boxed;
 
 use super::Error;
 use crate::id_prefix::{self, IdKind};

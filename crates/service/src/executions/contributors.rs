@@ -1,6 +1,7 @@
 //! Keeps a run's contributors when someone else replays it, as `session migrate` and `template rebuild` do.
 
-use cluster::node::{ProposeError, Writer};
+use base::names::Writer;
+use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{AddContributors, Contributors};
 use cluster::state::CONTRIBUTORS;

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::clock::OFFSET_MS_MAX;
-use cluster::names::Name;
+use base::clock::OFFSET_MS_MAX;
+use base::erased::boxed;
+use base::names::Name;
 use common::caller::Caller;
-use common::erased::boxed;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::Executions;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::erased::boxed;
 use cluster::proto::RunOffer;
 use common::config::Config;
-use common::erased::boxed;
 use common::error_code::ErrorCode;
 
 use super::Executions;

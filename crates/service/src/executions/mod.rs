@@ -27,10 +27,10 @@ mod templates;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::node::Cluster;
 use cluster::state::OWNERS;
 use common::caller::{Caller, Owner, Scope};
-use common::erased::boxed;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
 use tokio_util::task::TaskTracker;

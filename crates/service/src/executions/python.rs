@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use common::erased::boxed;
+use base::erased::boxed;
 use common::error_code::ErrorCode;
 use serde_json::value::to_raw_value;
 

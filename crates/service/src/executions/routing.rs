@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::architecture::Architecture;
 use cluster::node::ProposeError;
 use cluster::state::APPROVALS;
-use common::erased::boxed;
 use common::error_code::{CallerError as _, ErrorCode};
 use egress::StoredJournal;
 use futures::future::BoxFuture;

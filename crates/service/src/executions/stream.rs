@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use base::erased::boxed;
 use common::caller::Caller;
-use common::erased::boxed;
 use common::error_code::{CallerError as _, ErrorCode};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::peers::Purpose;
 use cluster::proto::forward_client::ForwardClient;
 use cluster::proto::forward_request::Call;
 use cluster::proto::{AwaitApplied, ForwardRequest};
-use common::erased::boxed;
 use futures::future::join_all;
 
 use super::Executions;

@@ -3,9 +3,9 @@
 use std::fs::File;
 use std::io;
 
+use base::erased::{boxed, spawn_blocking};
 use bytes::Bytes;
 use common::caller::Owner;
-use common::erased::{boxed, spawn_blocking};
 use futures::StreamExt as _;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;

@@ -1,7 +1,7 @@
 //! Previews the tables of a SQLite database among a session's files.
 
+use base::erased::boxed;
 use common::caller::Caller;
-use common::erased::boxed;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use supervisor::Outcome;

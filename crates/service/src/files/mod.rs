@@ -19,9 +19,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::erased::boxed;
 use bytes::Bytes;
 use common::caller::{Caller, Owner};
-use common::erased::boxed;
 use common::fair_semaphore::{FairPermit, FairSemaphore};
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};

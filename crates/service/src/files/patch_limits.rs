@@ -1,6 +1,6 @@
 //! Decides which files of a comparison get a unified diff, within limits on size.
 
-use common::erased::spawn_blocking;
+use base::erased::spawn_blocking;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,7 +1,7 @@
 //! Reads the files that a run returned, which are stored in the reply of its commit.
 
+use base::erased::boxed;
 use common::caller::Caller;
-use common::erased::boxed;
 
 use super::{Error, Files};
 use crate::run::StoredReply;

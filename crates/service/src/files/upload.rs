@@ -4,9 +4,9 @@ use std::io::{self, BufReader, Read};
 use std::pin::Pin;
 use std::time::Duration;
 
+use base::erased::spawn_blocking;
 use bytes::Bytes;
 use common::caller::Owner;
-use common::erased::spawn_blocking;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use tokio::io::{AsyncRead, AsyncReadExt as _};

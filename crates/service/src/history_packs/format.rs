@@ -7,10 +7,10 @@
 //! 2. The length and bytes of each `PackedCommit`, without its tokens.
 //! 3. For each stream of a `TokenDelta`, its length and bytes in each commit. A commit without tokens has empty streams.
 
+use base::erased::spawn_blocking;
 use bytes::Bytes;
 use cluster::proto::{HistoryPack, PackedCommit};
 use cluster::state::PACKED_COMMITS_MAX;
-use common::erased::spawn_blocking;
 use process_image::TOKEN_STREAMS;
 use prost::Message as _;
 use prost::encoding::encode_varint;

@@ -51,6 +51,6 @@ impl Error {
 async fn in_background<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
-    let result = common::erased::spawn_blocking(|| supervisor::run_in_background(work)).await;
+    let result = base::erased::spawn_blocking(|| supervisor::run_in_background(work)).await;
     result.map_err(|_| Error::Interrupted)
 }

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use base::erased;
 use cluster::node::{Cluster, DiskLevel};
 use cluster::state::{HISTORY_PACKS, InlineCommit};
 use common::config::HistoryConfig;
-use common::erased;
 use futures::{StreamExt as _, stream};
 use prometheus::{IntCounter, Registry};
 use tokio::sync::mpsc;

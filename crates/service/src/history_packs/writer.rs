@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::{CommitRecord, HistoryPack, PackHistory, PackedCommit};
 use cluster::state::{PACKED_COMMITS_MAX, PAGE_ROWS_MAX};
-use common::erased::boxed;
 use prometheus::IntCounter;
 use prost::Message as _;
 

@@ -16,13 +16,13 @@ mod wording;
 
 use std::collections::HashSet;
 
-use cluster::names::Name;
+use base::erased::boxed;
+use base::names::Name;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::{RecordMigrationObstacle, SessionRecord};
 use cluster::state::{MIGRATION_OBSTACLES, PAGE_ROWS_MAX};
 use common::caller::{Caller, Identity, Owner, Role};
-use common::erased::boxed;
 use common::util::hex;
 
 pub use self::error::{Error, Obstacle};

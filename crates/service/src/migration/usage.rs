@@ -2,13 +2,13 @@
 
 use std::collections::HashSet;
 
-use cluster::names::Name;
+use base::erased::boxed;
+use base::names::Name;
 use cluster::proto::{
     EngineDependent, EngineDependents, EngineUsageReply, SessionRecord, TaskRecord, TaskState,
 };
 use cluster::state::{PAGE_ROWS_MAX, StateReader};
 use common::caller::Owner;
-use common::erased::boxed;
 
 use super::{Error, Migrator, Obstacle};
 use crate::sessions;

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use base::erased::spawn_blocking;
 use common::config::{Credential, PackagesConfig};
-use common::erased::spawn_blocking;
 use url::Url;
 
 /// The registry credentials. Tokens expire and are renewed on disk, so the file is read again for every download.

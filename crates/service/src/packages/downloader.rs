@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use base::erased::boxed;
 use common::caller::{Caller, Owner};
 use common::config::{NetConfig, PackagesConfig};
-use common::erased::boxed;
 use egress::Egress;
 use url::Url;
 

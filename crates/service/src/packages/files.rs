@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Cursor, Read, Seek, SeekFrom};
 use std::ops::Range;
 
-use common::erased::{boxed, spawn_blocking};
+use base::erased::{boxed, spawn_blocking};
 use common::util::error_chain::error_chain;
 use serde_json::Value;
 use storage::BlobId;

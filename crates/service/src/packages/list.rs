@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use base::erased::boxed;
 use common::caller::Caller;
-use common::erased::boxed;
 use serde::Deserialize;
 use supervisor::RunLimits;
 

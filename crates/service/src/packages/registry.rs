@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use base::erased::spawn_blocking;
 use common::caller::Owner;
 use common::config::{NetConfig, PackagesConfig};
-use common::erased::spawn_blocking;
 use common::fair_semaphore::FairSemaphore;
 use egress::net::Net;
 use futures::future::OptionFuture;

@@ -4,11 +4,11 @@
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use base::erased;
 use cluster::node::Cluster;
 use cluster::proto::PutPackage;
 use cluster::proto::command::Kind;
 use cluster::state::PACKS;
-use common::erased;
 use common::util::clock::now_ms;
 use common::util::error_chain::error_chain;
 use sha2::{Digest as _, Sha256};

@@ -46,7 +46,7 @@ pub(super) struct ProjectDirectory {
 }
 
 fn is_project_name(name: &str) -> bool {
-    cluster::state::is_name(name) && !name.starts_with('.') && !name.contains('/')
+    base::names::is_name(name) && !name.starts_with('.') && !name.contains('/')
 }
 
 /// The names of the projects under `root`, in order.

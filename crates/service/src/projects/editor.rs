@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased;
 use cluster::proto::ApplyManifest;
 use common::caller::Owner;
-use common::erased;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 

@@ -25,9 +25,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use base::erased::spawn_blocking;
 use common::caller::Owner;
 use common::config::Config;
-use common::erased::spawn_blocking;
 use common::fair_semaphore::FairSemaphore;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

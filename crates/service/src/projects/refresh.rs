@@ -6,7 +6,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA256, digest};
-use common::erased::boxed;
+use base::erased::boxed;
 use common::util::hex;
 
 use super::changes::{is_linked, size};

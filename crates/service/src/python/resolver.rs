@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use base::erased::boxed;
 use common::caller::Owner;
-use common::erased::boxed;
 
 use super::demands::{self, Choice, Demand, DemandKind};
 use super::distribution::Wheel;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use base::erased::{boxed, spawn_blocking};
 use common::config::PYODIDE_VERSION;
-use common::erased::{boxed, spawn_blocking};
 use serde_json::Value;
 
 use super::distribution::Archive;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::{self, boxed};
 use cluster::node::Cluster;
 use cluster::proto::TemplateRecord;
 use cluster::state::PYTHON;
 use common::config::NetConfig;
-use common::erased::{self, boxed};
 use common::util::backoff::Backoff;
 use egress::Egress;
 use supervisor::EngineId;

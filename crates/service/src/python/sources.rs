@@ -5,10 +5,10 @@ use std::io::{self, Read as _};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use base::erased::{boxed, spawn_blocking};
 use cluster::node::Cluster;
 use common::caller::Owner;
 use common::config::PythonConfig;
-use common::erased::{boxed, spawn_blocking};
 use common::util::hex;
 use sha2::{Digest as _, Sha256};
 use url::Url;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use base::erased::{boxed, spawn_blocking};
 use common::caller::Caller;
 use common::config::{PYODIDE_VERSION, PythonRequirement, python_package_name};
-use common::erased::{boxed, spawn_blocking};
 use serde::Deserialize;
 use tokio::sync::OnceCell;
 

@@ -2,11 +2,11 @@
 
 use std::cmp::Reverse;
 
+use base::erased::boxed;
 use cluster::node::Cluster;
 use cluster::proto::TemplateRecord;
 use common::caller::Caller;
 use common::config::PYODIDE_VERSION;
-use common::erased::boxed;
 use common::util::hex;
 use serde::Deserialize as _;
 use sha2::{Digest as _, Sha256};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::erased::{self, boxed};
 use common::caller::RequestId;
-use common::erased::{self, boxed};
 use common::fair_semaphore::FairPermit;
 use supervisor::{RunAction, RunRequest};
 use tokio::time::Instant;

@@ -5,11 +5,12 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use cluster::node::{Cluster, ProposeError, Writer};
+use base::erased;
+use base::names::Writer;
+use cluster::node::{Cluster, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::{MarkRun, Reason, RunMarker};
 use cluster::state::{KEY_TTL_MS, RUN_MARKERS};
-use common::erased;
 use egress::{BeforeCalls, CallRecord, Failure, FailureCode};
 use futures::FutureExt as _;
 use sha2::{Digest as _, Sha256};

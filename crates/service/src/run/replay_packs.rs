@@ -1,6 +1,6 @@
 //! Checks the packs that a replay takes from a stored reply, because an imported reply can name any blob.
 
-use common::erased::boxed;
+use base::erased::boxed;
 use egress::StoredJournal;
 
 use super::commands::journal_packs;

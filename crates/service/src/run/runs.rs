@@ -4,11 +4,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant as StdInstant};
 
+use base::erased;
 use cluster::node::Cluster;
 use cluster::proto::TaskRecord;
 use common::caller::Caller;
 use common::config::{ClientAccess, QuotasConfig, RunConfig};
-use common::erased;
 use common::util::clock::now_ms;
 use egress::Egress;
 use futures::Stream;

@@ -3,7 +3,7 @@
 use std::sync::Weak;
 use std::time::Duration;
 
-use common::erased::TrackerExt as _;
+use base::erased::TrackerExt as _;
 use tokio::sync::broadcast::{self, error::RecvError};
 
 use super::warm::WarmProcess;

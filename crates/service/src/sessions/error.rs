@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use crate::quotas::QuotaError;
+use base::names::NAME_BYTES_MAX;
 use cluster::architecture::Architecture;
 use cluster::node::{ProposeError, ReadError};
 use cluster::proto::{Reason, Refused as Refusal};
-use cluster::state::{NAME_BYTES_MAX, StoreError};
+use cluster::state::StoreError;
 use common::error_code::{CallerError, ErrorCode};
 use common::hint::Hint;
 use common::util::record_file::FileError;

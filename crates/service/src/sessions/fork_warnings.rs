@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use common::erased::boxed;
+use base::erased::boxed;
 use serde::Deserialize;
 
 use super::{HeapId, Sessions};

@@ -2,12 +2,12 @@
 
 use std::time::Instant;
 
-use cluster::names::Name;
+use base::erased::boxed;
+use base::names::Name;
 use cluster::node::ProposeError;
 use cluster::proto::SessionRecord;
 use cluster::state::SESSION_IDENTITY;
 use common::caller::Caller;
-use common::erased::boxed;
 use common::util::hex;
 use sha2::{Digest as _, Sha256};
 

@@ -54,9 +54,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use base::erased::TrackerExt as _;
 use cluster::node::Cluster;
 use common::config::Config;
-use common::erased::TrackerExt as _;
 use common::fair_semaphore::FairSemaphore;
 use supervisor::session::StateLimits;
 use tokio::sync::watch;

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::node::Cluster;
 use cluster::proto::SetSetting;
 use cluster::proto::command::Kind;
-use common::erased::boxed;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use base::erased::TrackerExt as _;
 use cluster::state::EngineIndex;
-use common::erased::TrackerExt as _;
 use common::util::hex;
 use supervisor::EngineId;
 use tokio::sync::watch;

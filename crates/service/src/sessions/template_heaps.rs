@@ -2,12 +2,12 @@
 
 use std::time::Instant;
 
+use base::erased::boxed;
 use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{MarkTemplateHeap, TemplateRecord};
 use cluster::state::TEMPLATES;
 use common::caller::{Caller, Owner, Principal};
-use common::erased::boxed;
 use supervisor::{EngineId, RunLimits, RunRequest};
 use worker_protocol::Language;
 

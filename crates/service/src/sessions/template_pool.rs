@@ -4,10 +4,10 @@ use std::collections::HashSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use cluster::names::Name;
+use base::erased::TrackerExt as _;
+use base::names::Name;
 use common::caller::Owner;
 use common::config::TemplatesConfig;
-use common::erased::TrackerExt as _;
 use common::util::error_chain::error_chain;
 use lru::LruCache;
 use supervisor::{EngineId, Language, RunRequest, TemplateWorkers};

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use aws_lc_rs::digest::{Context, SHA256};
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::{CommitRecord, FinishTask, SessionRecord};
 use common::util::hex;
 use process_image::StateId;

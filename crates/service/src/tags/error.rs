@@ -1,7 +1,8 @@
 //! Errors of the tag service, with their error codes and hints.
 
+use base::names::NAME_BYTES_MAX;
 use cluster::node::{ProposeError, ReadError};
-use cluster::state::{NAME_BYTES_MAX, StoreError, TAG_VALUE_BYTES_MAX};
+use cluster::state::{StoreError, TAG_VALUE_BYTES_MAX};
 use common::error_code::{CallerError, ErrorCode};
 use common::hint::Hint;
 

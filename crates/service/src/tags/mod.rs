@@ -5,15 +5,15 @@ mod error;
 
 use std::sync::Arc;
 
-use cluster::names::Name;
+use base::erased::boxed;
+use base::names::{Name, is_name};
 use cluster::node::{Cluster, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::hand_over::What;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{DeleteTag, HandOver, PutTag, Reason, Refused, TagRecord};
-use cluster::state::{PAGE_ROWS_MAX, TAG_VALUE_BYTES_MAX, is_name};
+use cluster::state::{PAGE_ROWS_MAX, TAG_VALUE_BYTES_MAX};
 use common::caller::{Caller, Owner};
-use common::erased::boxed;
 use serde_json::value::RawValue;
 
 pub use self::error::Error;

@@ -4,12 +4,12 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::{
     AnswerClientCall, ClaimClientCalls, LetterKind, Reason, TaskClientCall, TaskLetter, TaskRecord,
 };
 use common::caller::Caller;
-use common::erased::boxed;
 use common::util::clock::now_ms;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -149,7 +149,7 @@ fn require_field(is_valid: bool, field: &'static str, rule: &str) -> Result<(), 
 
 fn validate_token(token: &str) -> Result<(), Error> {
     require_field(
-        cluster::state::is_name(token),
+        base::names::is_name(token),
         "claim",
         "1 to 256 bytes without control characters, such as a UUID",
     )

@@ -2,12 +2,13 @@
 
 use std::time::Instant;
 
+use base::erased::boxed;
+use base::names::is_name;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{Contributors, CreateTask, Reason, Refused};
-use cluster::state::{are_labels, is_name};
+use cluster::state::are_labels;
 use common::caller::Caller;
-use common::erased::boxed;
 use sha2::{Digest as _, Sha256};
 
 use super::schedules::first_time;

@@ -1,6 +1,6 @@
 //! Decides which tasks a list includes.
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::{TaskRecord, TaskState};
 use cluster::state::open_approvals;
 

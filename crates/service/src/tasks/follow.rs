@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use base::erased::boxed;
 use cluster::proto::TaskRecord;
 use common::caller::{Caller, Owner};
-use common::erased::boxed;
 use futures::future::select_all;
 use tokio::sync::watch;
 

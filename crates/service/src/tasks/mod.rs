@@ -35,7 +35,8 @@ mod unfinished;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::names::Name;
+use base::erased::boxed;
+use base::names::Name;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::hand_over::What;
@@ -44,7 +45,6 @@ use cluster::state::{PAGE_ROWS_MAX, TRANSFERRED_TASKS};
 use common::audit::AuditNote;
 use common::caller::{Caller, Owner, Role, Scope};
 use common::config::TasksConfig;
-use common::erased::boxed;
 use common::util::clock::now_ms;
 use storage::BlobId;
 

@@ -1,9 +1,9 @@
 //! Tells callers and approvers how other runs in a session affect a task that waits in it.
 
+use base::erased::boxed;
 use cluster::proto::{TaskRecord, TaskState};
 use common::caller::Caller;
 use common::config::WhileWaiting;
-use common::erased::boxed;
 use common::util::clock::now_ms;
 
 use super::{Error, Inner, NewTask, When};

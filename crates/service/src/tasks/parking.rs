@@ -1,6 +1,6 @@
 //! Parks the tasks of a suspended engine: each is returned unstarted, which keeps its attempts, inbox and timers.
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::{FinishTask, TaskFailure, TaskRecord};
 use common::caller::Caller;
 use common::error_code::ErrorCode;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::{CreateTask, HostList, NodeRecord, TaskRecord, TaskState};
 use cluster::state::{
     CODE_BYTES_MAX, TASK_INPUT_BYTES_MAX, TASK_OPTIONS_BYTES_MAX, TASK_REQUEST_BYTES_MAX,

@@ -1,8 +1,8 @@
 //! Runs a finished task again, as a new task.
 
+use base::erased::boxed;
 use cluster::proto::Contributors;
 use common::caller::{Caller, Owner};
-use common::erased::boxed;
 
 use super::{CreatedTask, Error, NewTask, StateConflict, TaskId, Tasks, record};
 

@@ -4,13 +4,13 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::erased::TrackerExt as _;
 use cluster::leader::Load;
 use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{FinishTask, TaskRecord, TaskState};
 use cluster::state::{ATTEMPT_HISTORY_LEVEL, PROGRAMS, REPLY_BYTES_MAX};
 use common::caller::{Caller, Owner, Principal};
-use common::erased::TrackerExt as _;
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::now_ms;
 use tokio::time::MissedTickBehavior;

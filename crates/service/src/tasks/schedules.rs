@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{PauseSchedule, Reason, Refused, TaskRecord, TriggerSchedule};
 use cluster::schedule::{MalformedSchedule, Schedule};
 use common::caller::{Caller, Owner, Role};
-use common::erased::boxed;
 
 use super::{
     CreatedTask, Error, Inner, NewTask, StateConflict, Task, TaskFilter, TaskId, Tasks, When,
@@ -157,7 +157,7 @@ impl Tasks {
             // This node's clock may be behind that of the leader, which has already fired an occurrence.
             let now_ms = now_ms();
             let latest_ms = recent_runs_ms.first().copied().unwrap_or(0);
-            let after_ms = latest_ms.clamp(now_ms, now_ms + cluster::clock::OFFSET_MS_MAX);
+            let after_ms = latest_ms.clamp(now_ms, now_ms + base::clock::OFFSET_MS_MAX);
             resume_at_ms = first_time(&schedule.cron, &schedule.time_zone, after_ms)?;
         }
         let kind = Kind::PauseSchedule(PauseSchedule {

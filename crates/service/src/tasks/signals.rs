@@ -1,9 +1,9 @@
 //! Signals: messages that people and webhooks send to a task.
 
+use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::{LetterKind, Reason, TaskLetter, TaskProgram, TaskState, TellTask};
 use common::caller::Caller;
-use common::erased::boxed;
 use common::util::clock::now_ms;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
@@ -122,7 +122,7 @@ impl Signal {
             .as_ref()
             .map(Value::to_string)
             .unwrap_or_default();
-        let is_name = cluster::state::is_name;
+        let is_name = base::names::is_name;
         let (field, reason) = if !is_name(&self.name) {
             (
                 "name",

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use base::erased::boxed;
 use cluster::proto::{TaskProgram, TaskRecord, TaskState};
 use common::caller::Caller;
-use common::erased::boxed;
 use tokio::time::{Instant, timeout_at};
 
 use super::{CreatedTask, Error, NewTask, TaskId, Tasks, record};

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use base::erased::boxed;
 use cluster::proto::CancelTask;
 use cluster::proto::command::Kind;
 use cluster::state::{PAGE_ROWS_MAX, PROGRAMS};
 use common::caller::Caller;
-use common::erased::boxed;
 use common::error_code::ErrorCode;
 use common::util::hex;
 

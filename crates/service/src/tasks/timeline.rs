@@ -1,8 +1,8 @@
 //! Assembles a task's timeline from its steps, its report and its record.
 
+use base::erased::boxed;
 use cluster::proto::{LetterKind, TaskRecord};
 use common::caller::Caller;
-use common::erased::boxed;
 use prost::Message as _;
 use worker_protocol::Answer;
 

@@ -1,6 +1,7 @@
 //! Errors of the template service.
 
-use cluster::state::{OWNER_TEMPLATES_MAX, TEMPLATE_TEXT_BYTES_MAX, TEMPLATES_MAX};
+use base::cluster_settings::TEMPLATE_TEXT_BYTES_MAX;
+use cluster::state::{OWNER_TEMPLATES_MAX, TEMPLATES_MAX};
 use common::error_code::{CallerError, ErrorCode};
 
 use super::NAME_BYTES_MAX;

@@ -7,14 +7,15 @@ mod preload;
 
 use std::sync::Arc;
 
-use cluster::names::Name;
+use base::cluster_settings::TEMPLATE_TEXT_BYTES_MAX;
+use base::erased::boxed;
+use base::names::Name;
 use cluster::node::{Cluster, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::{DeleteTemplate, PutTemplate, Reason, TemplateRecord};
-use cluster::state::{TEMPLATE_TEXT_BYTES_MAX, TemplateIndex};
+use cluster::state::TemplateIndex;
 use common::audit::AuditNote;
 use common::caller::{Caller, Owner, Role, Scope};
-use common::erased::boxed;
 use common::util::clock::rfc3339;
 use common::util::hex;
 use serde::{Deserialize, Serialize};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use base::erased;
 use common::caller::Caller;
-use common::erased;
 use common::util::backoff::Backoff;
 use serde_json::Value;
 use tokio_util::task::AbortOnDropHandle;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::erased::{self, spawn_blocking};
 use common::caller::{Owner, Role};
 use common::config::{ServerConfig, ToolPattern, ToolsConfig};
-use common::erased::{self, spawn_blocking};
 use egress::{Failure, FailureCode};
 use futures::future::join_all;
 use mcp_client::index::{self, Checks, IndexedTool, ToolIndex, names};

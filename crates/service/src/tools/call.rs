@@ -4,9 +4,9 @@ use std::collections::HashSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use base::erased::spawn_blocking;
 use bytes::Bytes;
 use common::config::ToolsConfig;
-use common::erased::spawn_blocking;
 use egress::policy::Policy;
 use egress::{ApprovalSubject, CallLogEntry, Effect, Failure, FailureCode, HostCall, StartedCall};
 use futures::future::BoxFuture;

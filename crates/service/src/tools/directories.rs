@@ -3,9 +3,9 @@
 use std::error::Error;
 use std::time::Duration;
 
+use base::erased;
 use cluster::node::Cluster;
 use common::caller::Caller;
-use common::erased;
 use common::util::backoff::Backoff;
 use common::util::hex;
 use mcp_client::McpServers;

@@ -11,9 +11,9 @@ mod outcome;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use base::erased::boxed;
 use cluster::proto::ErasureTarget;
 use common::caller::{Caller, Owner};
-use common::erased::boxed;
 use mcp_client::{McpServers, ToolCaller};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
+use base::erased;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use common::caller::Caller;
-use common::erased;
 use common::util::backoff::Backoff;
 use futures::future::BoxFuture;
 use tokio_util::task::AbortOnDropHandle;

@@ -4,8 +4,8 @@ use std::collections::HashSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::node::Cluster;
-use common::erased::boxed;
 use lru::LruCache;
 use storage::BlobId;
 

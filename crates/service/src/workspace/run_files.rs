@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use base::erased::spawn_blocking;
 use bytes::Bytes;
 use common::caller::Owner;
 use common::config::ProjectAccess;
-use common::erased::spawn_blocking;
 use egress::CallContext;
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde::de::DeserializeOwned;

@@ -186,7 +186,7 @@ impl SpooledPack {
     pub(crate) async fn load(self) -> io::Result<Pack> {
         match &*self.allocation {
             Allocation::Memory(..) => self.read(),
-            Allocation::File { .. } => common::erased::spawn_blocking(move || self.read()).await?,
+            Allocation::File { .. } => base::erased::spawn_blocking(move || self.read()).await?,
         }
     }
 }

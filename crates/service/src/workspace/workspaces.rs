@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
+use base::erased::spawn_blocking;
 use bytes::Bytes;
 use cluster::node::{Cluster, DiskLevel, ProposeError};
 use cluster::state::PACKS;
 use common::caller::Owner;
 use common::config::WorkspaceConfig;
-use common::erased::spawn_blocking;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use lru::LruCache;

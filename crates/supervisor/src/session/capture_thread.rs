@@ -3,7 +3,7 @@
 use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::{io, thread};
 
-use common::erased::spawn_blocking;
+use base::erased::spawn_blocking;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 

@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use common::erased::spawn_blocking;
+use base::erased::spawn_blocking;
 use process_image::capture::CachedPages;
 use process_image::entry_plan::{InitialMemory, OverlayPlan, plan};
 use process_image::fold::Overlay;

@@ -3,7 +3,7 @@
 //! The collection is the first part of that run: its changes are in the run's delta, and are discarded with the run.
 //! The session's state therefore never depends on whether the collection happens.
 
-use common::erased::{self, boxed};
+use base::erased::{self, boxed};
 use process_image::layout::PAGE;
 use tokio_util::sync::CancellationToken;
 use worker_protocol::{Collect, ToWorker, to_worker};

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use common::erased;
+use base::erased;
 
 use super::prefork::ReadyProcess;
 use super::{Session, SessionProcess};

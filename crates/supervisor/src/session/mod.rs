@@ -45,9 +45,9 @@ use std::time::{Duration, Instant};
 
 use attempt::Successor;
 pub use attempt::{Attempt, DetachedAttempt};
+use base::erased::{boxed, spawn_blocking};
 pub(super) use capture_thread::CaptureThread;
 pub use commit_refusal::CommitRefusal;
-use common::erased::{boxed, spawn_blocking};
 pub use error::SessionError;
 pub use heap_file::HeapFile;
 use idle_collection::DueCollection;

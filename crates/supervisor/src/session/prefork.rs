@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::erased;
+use base::erased;
 use process_image::layout::PAGE;
 use process_image::{PageSet, ProcessMemory};
 use worker_protocol::layout::TABLE_START;

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use common::erased::boxed;
+use base::erased::boxed;
 use process_image::capture::CaptureError;
 use process_image::fold::FoldedState;
 use process_image::{Extents, PageSet, StateId};

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use common::erased::boxed;
+use base::erased::boxed;
 use process_image::{Shadow, StateId};
 use tokio::sync::{OnceCell, Semaphore};
 

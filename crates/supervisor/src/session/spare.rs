@@ -7,7 +7,7 @@
 use std::io;
 use std::sync::Arc;
 
-use common::erased;
+use base::erased;
 use process_image::capture::CatchUp;
 
 use super::SessionProcess;

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::erased;
+use base::erased;
 use tokio::sync::oneshot;
 
 use super::SessionProcess;

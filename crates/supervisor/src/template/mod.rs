@@ -9,7 +9,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::erased::boxed;
+use base::erased::boxed;
 use process_image::PageSet;
 use process_image::entry_plan::plan_with_own;
 use process_image::fold::FoldedState;

@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::erased::spawn_blocking;
+use base::erased::spawn_blocking;
 use process_image::entry_plan::{InitialMemory, plan};
 use process_image::fold::FoldedState;
 use process_image::layout::PAGE;

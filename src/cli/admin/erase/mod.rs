@@ -6,8 +6,8 @@ mod report;
 use std::io::{self, IsTerminal as _};
 use std::time::{Duration, Instant};
 
+use base::erased::spawn_blocking;
 use cluster::proto::{EraseRequest, ErasureKind, ListErasuresRequest};
-use common::erased::spawn_blocking;
 use common::util::backoff::Backoff;
 
 pub use self::args::EraseCommand;

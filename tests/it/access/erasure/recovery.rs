@@ -80,7 +80,7 @@ async fn erases_on_a_low_disk() {
     fixture.ada.send("POST /api/exec", session).await;
     let fleet = &mut fixture.fleet;
     fleet.kill(0);
-    let free_bytes = cluster::files::free_bytes(&fleet.members[0].directory);
+    let free_bytes = base::files::free_bytes(&fleet.members[0].directory);
     let free_mb = free_bytes.expect("the free space") >> 20;
     // The node releases its reserve at startup, so the disk stays low, and not full, whatever other tests write.
     fleet.add_flags(&["--disk-free-min-mb", &(16 * free_mb).to_string()]);

@@ -6,10 +6,10 @@
 //! | | a row is gone or belongs to another owner, or a heap is referenced or pinned | skips it |
 //! | | otherwise | marks the heaps, deletes the rows, and replies with the number of both |
 
+use base::names::Name;
 use bytes::Bytes;
 
 use super::load;
-use crate::names::Name;
 use crate::proto::{
     self, AgentNotification, AgentRecord, CommitRecord, ErasurePhase, IdempotencyRecord, KeyRecord,
     LeftHeapRecord, OwnerRecord, Reason, ReserveWorkspace, SessionRecord, SettlementRecord,

@@ -6,8 +6,9 @@
 //! | later, from a node that has not yet stopped the target's runs | ERASING, and the erasure returns to COLLECTING |
 //! | otherwise | applied, as new data |
 
+use base::names::Name;
+
 use super::{load, node_ids, update};
-use crate::names::Name;
 use crate::proto::command::Kind;
 use crate::proto::{ErasurePhase, ErasureRecord, ErasureTarget, Reason, SessionRecord, TaskRecord};
 use crate::state::apply::{Abort, Context, StoreError, Transaction, View, limits, refuse_as};

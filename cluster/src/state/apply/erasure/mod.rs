@@ -13,12 +13,12 @@
 pub(super) mod delete;
 pub(super) mod fence;
 
+use base::names::Name;
 use prost::Message as _;
 
 use super::{
     Abort, Context, Outcome, StoreError, Transaction, View, done, limits, nodes, quorum, require,
 };
-use crate::names::Name;
 use crate::proto::{
     self, ErasureKind, ErasurePhase, ErasureRecord, ErasureStep, ErasureTarget, NodeRecord,
     PendingErasures, Reason, SessionRecord,

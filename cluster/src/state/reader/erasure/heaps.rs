@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
+use base::names::Name;
 use bytes::Bytes;
 
 use super::objects::{Head, Objects};
 use super::{branches, read_record, scan};
-use crate::names::Name;
 use crate::proto::{
     CommitRecord, ErasureKind, ErasureTarget, HeapHolder, ImageRecord, LeftHeapRecord,
     RetainedHeaps, SessionRecord, TagRecord, TaskRecord, TemplateRecord,

@@ -11,6 +11,7 @@ use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use base::erased::boxed;
 use bytes::Bytes;
 use prost::Message;
 use tokio::sync::watch;
@@ -18,7 +19,6 @@ use tokio::sync::watch;
 use self::heaps::HeapGraph;
 use self::objects::Objects;
 use super::{PAGE_ROWS_MAX, StateReader, decode, read_record, visit_rows};
-use crate::erased::boxed;
 use crate::proto::reply::Outcome;
 use crate::proto::{
     BlobRecord, EraseRows, ErasureCounts, ErasureRecord, ErasureTarget, IdempotencyRecord, LeftBy,

@@ -2,10 +2,10 @@
 
 use std::collections::HashSet;
 
+use base::names::Name;
 use bytes::Bytes;
 
 use super::{read_record, scan, scan_prefix};
-use crate::names::Name;
 use crate::proto::{
     AgentEventRecord, AgentNotification, AgentRecord, CommitRecord, ErasureCounts, ErasureKind,
     ErasureTarget, KeyRecord, LeftBy, LeftHeapRecord, ReserveWorkspace, SessionRecord, TagRecord,

@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use cluster::peers::{ClusterSecret, Credentials, MalformedSecret, TlsError, TlsFiles};
+use base::credentials::{ClusterSecret, Credentials, MalformedSecret};
+use base::tls::{TlsError, TlsFiles};
 
 use crate::util::text;
 

@@ -1,7 +1,7 @@
 //! Errors in the cluster settings.
 
-use cluster::ids::{MalformedName, NodeName};
-use cluster::raft::TimingsError;
+use base::cluster_settings::TimingsError;
+use base::ids::{MalformedName, NodeName};
 
 /// Invalid cluster settings.
 #[derive(Debug, thiserror::Error)]

@@ -9,9 +9,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cluster::ids::NodeName;
-use cluster::node::Peer;
-use cluster::raft::RaftTimings;
+use base::cluster_settings::{Peer, RaftTimings};
+use base::ids::NodeName;
 
 use self::error::ClusterError;
 use super::range::Range;

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use base::erased;
 use common::config::TokensConfig;
-use common::erased;
 use common::util::error_chain::error_chain;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};

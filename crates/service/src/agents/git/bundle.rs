@@ -1,7 +1,7 @@
 //! Packs an agent's work as a git bundle.
 
+use base::erased::boxed;
 use common::caller::{Caller, Owner};
-use common::erased::boxed;
 
 use super::WorkspaceRun;
 use crate::agents::record::{AgentSettings, decode};

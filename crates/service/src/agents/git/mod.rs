@@ -5,8 +5,8 @@ mod refresh;
 
 use std::sync::Arc;
 
+use base::erased::boxed;
 use common::caller::Caller;
-use common::erased::boxed;
 
 pub(super) use self::refresh::earlier_bases;
 pub use self::refresh::{ConflictHandling, RefreshedWorkspace};

@@ -2,12 +2,12 @@
 
 use std::io::ErrorKind;
 
+use base::erased::boxed;
 use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{RecordApply, RefreshAgent};
 use cluster::state::PROJECT_GUARDS;
 use common::caller::{Caller, Owner};
-use common::erased::boxed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -9,12 +9,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use base::erased;
 use cluster::node::{Cluster, DiskLevel};
 use cluster::proto::{RunCapacity, RunOffer};
 use cluster::state::{HANDOVERS, RUN_MARKERS};
 use common::caller::Owner;
 use common::config::Config;
-use common::erased;
 
 pub(super) use self::balancer::Reason;
 use self::balancer::{Balancer, Pause, is_improvement};

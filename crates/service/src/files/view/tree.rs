@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+use base::names::Name;
 use bytes::Bytes;
-use cluster::names::Name;
 use common::caller::Owner;
 use futures::TryStreamExt as _;
 use serde::Deserialize;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use base::erased::boxed;
 use common::caller::{Caller, Owner};
-use common::erased::boxed;
 use common::error_code::{CallerError as _, ErrorCode};
 use sha2::{Digest as _, Sha256};
 

@@ -17,9 +17,9 @@ mod warning;
 use std::io;
 use std::sync::Arc;
 
+use base::erased::boxed;
 use common::caller::Owner;
 use common::config::Config;
-use common::erased::boxed;
 
 pub(crate) use self::access::HistoryPolicy;
 pub use self::refs::Refs;

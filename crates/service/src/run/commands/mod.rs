@@ -20,8 +20,8 @@ mod warnings;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::erased::spawn_blocking;
 use bytes::Bytes;
-use common::erased::spawn_blocking;
 use egress::{CallContext, StoredJournal};
 use serde::Serialize;
 use serde_json::json;

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use base::erased::{self, spawn_blocking};
 use cluster::node::Cluster;
 use commands::checkout::{Checkout, CheckoutKey, CheckoutSettings, Checkouts};
 use commands::{ExtraMount, Sandbox};
 use common::config::{CommandsConfig, ProjectAccess};
-use common::erased::{self, spawn_blocking};
 
 use super::CommandsError;
 use super::protocol::CommandFailure;
@@ -163,7 +163,7 @@ impl Commands {
     pub(super) fn project_directory(&self, path: &str, access: &ProjectAccess) -> Option<PathBuf> {
         let name = Path::new(path).file_name()?.to_str()?;
         let projects = self.projects.as_ref()?;
-        (cluster::state::is_name(name) && access.allows(name)).then(|| projects.join(name))
+        (base::names::is_name(name) && access.allows(name)).then(|| projects.join(name))
     }
 
     /// The installed dependencies of projects that the checkout links to, as read-only mounts.

@@ -4,9 +4,9 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use base::erased::spawn_blocking;
 use bytes::Bytes;
 use commands::checkout::{CheckoutError, PackStore};
-use common::erased::spawn_blocking;
 use storage::BlobId;
 use tokio::runtime::Handle;
 

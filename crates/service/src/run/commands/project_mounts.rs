@@ -3,9 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use base::erased::spawn_blocking;
 use commands::{CommandSpec, ExtraMount};
 use common::config::{CommandsConfig, ProjectAccess};
-use common::erased::spawn_blocking;
 
 /// Without this variable, `uv run` downloads a build backend to reinstall the project. It compares the status change
 /// time of `pyproject.toml`, which no copy can preserve.

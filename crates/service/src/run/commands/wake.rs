@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use common::erased;
+use base::erased;
 use serde::Deserialize;
 use supervisor::{CallHandler, CallMessage, ProtocolViolation, WorkerSender};
 use tokio_util::task::AbortOnDropHandle;

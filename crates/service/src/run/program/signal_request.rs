@@ -26,7 +26,7 @@ struct SignalName {
 /// Parses the request of a `signal()` call, or returns why it is invalid.
 pub(super) fn read(call: u32, request: &str) -> Result<TaskAsk, String> {
     let parsed: SignalRequest = json_text::parse(request).map_err(|error| error.to_string())?;
-    if !cluster::state::is_name(&parsed.name) {
+    if !base::names::is_name(&parsed.name) {
         return Err("a signal name must be 1 to 256 bytes without control characters".to_owned());
     }
     // Without the replacement, which would give two signals the same name, only a well-formed name can be parsed.

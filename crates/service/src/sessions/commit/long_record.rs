@@ -1,7 +1,7 @@
 //! The blob that holds a run's code and reply when either is too long to fit in the commit.
 
+use base::erased::spawn_blocking;
 use bytes::Bytes;
-use common::erased::spawn_blocking;
 use serde::{Deserialize, Serialize};
 use storage::BlobId;
 

@@ -12,8 +12,9 @@ mod payload;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use base::names::Writer;
 use bytes::Bytes;
-use cluster::node::{Phase, ProposeError, Writer};
+use cluster::node::{Phase, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CommitHeap, CommitRecord, Contributors, FinishTask, PutBlob, Reason};

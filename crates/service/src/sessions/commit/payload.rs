@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
+use base::erased::boxed;
 use cluster::proto::{CommitRecord, PackedCommit};
-use common::erased::boxed;
 use common::util::error_chain::error_chain;
 
 use super::long_record::LongRecord;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::names::Name;
+use base::names::Name;
 use common::caller::Caller;
 use common::util::hex;
 use worker_protocol::{Global, Language};

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CreateSession, HostList, SessionRecord};
 use cluster::state::{COMMAND_OPTIONS, SESSION_IDENTITY, are_labels};
 use common::caller::Caller;
-use common::erased::boxed;
 
 use crate::allowlists::Allowlists;
 use crate::internal_error::BrokenInvariant;

@@ -1,10 +1,10 @@
 //! Keeps new sessions and templates out of forbidden engines. The state machine checks only empty sessions, and must
 //! keep applying released log entries in the same way.
 
-use cluster::names::Name;
+use base::erased::boxed;
+use base::names::Name;
 use cluster::proto::{EngineState, SessionRecord};
 use cluster::state::PAGE_ROWS_MAX;
-use common::erased::boxed;
 
 use crate::sessions::{Error, Sessions};
 

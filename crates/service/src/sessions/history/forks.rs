@@ -6,7 +6,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::SessionRecord;
 use cluster::state::PAGE_ROWS_MAX;
 use common::caller::Caller;

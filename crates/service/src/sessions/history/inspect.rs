@@ -1,8 +1,8 @@
 //! Read-only inspection of a heap: runs code in the heap and discards the changes.
 
-use cluster::names::Name;
+use base::erased::TrackerExt as _;
+use base::names::Name;
 use common::caller::{Caller, Owner};
-use common::erased::TrackerExt as _;
 use worker_protocol::{Done, RunFileSettings};
 
 use super::Point;

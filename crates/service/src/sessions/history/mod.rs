@@ -25,11 +25,11 @@ pub(super) mod variables;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use cluster::names::Name;
+use base::erased::boxed;
+use base::names::Name;
 use cluster::proto::{CommitRecord, SessionRecord};
 use cluster::state::PAGE_ROWS_MAX;
 use common::caller::{Caller, Owner};
-use common::erased::boxed;
 use common::util::hex;
 
 use self::create::hosts;

@@ -2,13 +2,13 @@
 
 use std::time::Instant;
 
-use cluster::names::Name;
+use base::erased::boxed;
+use base::names::Name;
 use cluster::proto::command::Kind;
 use cluster::proto::hand_over::What;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{DeleteSession, HandOver, MoveSession, Reason, RenameSession, SessionRecord};
 use common::caller::{Caller, Owner};
-use common::erased::boxed;
 use supervisor::EngineId;
 
 use crate::proposal::Proposal;

@@ -1,7 +1,7 @@
 //! Resolves abbreviated heap ids (hash prefixes) to full ids.
 
+use base::erased::boxed;
 use common::caller::Caller;
-use common::erased::boxed;
 use common::util::hex;
 
 use crate::sessions::{Error, Sessions};

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use cluster::node::ProposeError;
 use cluster::proto::PurgeHeaps;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::state::{PURGED_MAX, PURGES, PurgeScope};
 use common::caller::Caller;
-use common::erased::boxed;
 
 use crate::proposal::Proposal;
 use crate::sessions::ownership::check_name;

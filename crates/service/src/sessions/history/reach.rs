@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::state::{PAGE_ROWS_MAX, StateReader};
 use common::caller::Owner;
 

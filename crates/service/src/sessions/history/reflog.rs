@@ -1,6 +1,6 @@
 //! The reflog: the heads that sessions had before they were moved or deleted, so that those changes can be undone.
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::LeftBy;
 use cluster::state::PREVIOUS_HEAPS_LEVEL;
 use common::caller::Caller;

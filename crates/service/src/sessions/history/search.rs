@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use cluster::names::Name;
+use base::erased::boxed;
+use base::names::Name;
 use cluster::state::{SessionMatch, SessionSearch};
 use common::caller::{Caller, Scope};
-use common::erased::boxed;
 
 use super::{SessionPage, check_limit};
 use crate::names::cursor;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use base::erased::boxed;
 use common::caller::Caller;
-use common::erased::boxed;
 use supervisor::RunLimits;
 
 use super::Point;

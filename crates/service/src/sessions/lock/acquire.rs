@@ -1,6 +1,6 @@
 //! Creates the lock for a run in a session, in a heap or in private state.
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::state::AGENT_RESOURCES;
 use common::caller::Owner;
 use sha2::{Digest as _, Sha256};

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use cluster::node::Writer;
+use base::erased::TrackerExt as _;
+use base::names::Writer;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{ClaimSession, command};
 use common::caller::Owner;
-use common::erased::TrackerExt as _;
 use supervisor::EngineId;
 
 use super::{Kind, SessionLock};

@@ -9,9 +9,9 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
+use base::erased::TrackerExt as _;
 use cluster::node::{DiskLevel, ProposeError};
 use common::caller::{Owner, Principal};
-use common::erased::TrackerExt as _;
 use supervisor::session::{CommitRefusal, SessionError};
 use supervisor::{FinishedRun, Outcome, RunHost, RunRequest};
 use tokio_util::sync::CancellationToken;

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
+use base::erased::boxed;
 use cluster::proto::TaskRecord;
 use common::config::WhileWaiting;
-use common::erased::boxed;
 use common::util::clock::now_ms;
 
 use super::{Kind, SessionLock, StatefulRun};

@@ -10,15 +10,15 @@ pub(super) mod head_check;
 
 use std::time::{Duration, Instant};
 
-use cluster::names::Name;
-use cluster::node::{ProposeError, Writer};
+use base::names::{Name, Writer, is_name};
+use cluster::node::ProposeError;
 use cluster::peers::Purpose;
 use cluster::proto::command::Kind;
 use cluster::proto::forward_client::ForwardClient;
 use cluster::proto::forward_request::Call;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{ClaimSession, ForwardRequest, IsWarm, Reason, SessionRecord};
-use cluster::state::{LAPSED_CLAIMS_LEVEL, is_name};
+use cluster::state::LAPSED_CLAIMS_LEVEL;
 use supervisor::{EngineId, Workers};
 
 use super::eviction::Shortage;

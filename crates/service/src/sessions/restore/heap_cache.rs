@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use base::erased::{self, spawn_blocking};
 use cluster::node::{Cluster, DiskLevel};
 use common::caller::Owner;
-use common::erased::{self, spawn_blocking};
 use common::util::error_chain::error_chain;
 use lru::LruCache;
 use process_image::layout::PAGE;

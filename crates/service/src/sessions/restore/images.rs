@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use base::erased::{TrackerExt as _, spawn_blocking};
 use cluster::proto::PutImage;
 use cluster::proto::command::Kind;
 use cluster::state::{COMPLETE_TRIMS, LowDisk};
-use common::erased::{TrackerExt as _, spawn_blocking};
 use process_image::fold::DeltaFolder;
 use supervisor::session::HeapFile;
 use supervisor::{Engine, EngineId};

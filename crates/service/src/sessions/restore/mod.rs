@@ -20,9 +20,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use base::erased::{TrackerExt as _, spawn_blocking};
 use cluster::node::DiskLevel;
 use cluster::proto::CommitRecord;
-use common::erased::{TrackerExt as _, spawn_blocking};
 use common::util::error_chain::error_chain;
 use futures::future::OptionFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};

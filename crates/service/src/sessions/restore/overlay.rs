@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use base::erased::{boxed, spawn_blocking};
 use cluster::node::Cluster;
-use common::erased::{boxed, spawn_blocking};
 use process_image::fold::Overlay;
 use supervisor::session::{HeapFile, Origin, Session};
 use supervisor::{Engine, EngineId};

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use common::erased::{self, TrackerExt as _};
+use base::erased::{self, TrackerExt as _};
 use common::util::error_chain::error_chain;
 use process_image::layout::PAGE;
 use process_image::{Extents, StateId};

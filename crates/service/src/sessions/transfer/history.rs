@@ -5,9 +5,9 @@
 
 use std::collections::HashSet;
 
+use base::erased::{boxed, spawn_blocking};
 use cluster::proto::SessionFileCommit;
 use cluster::proto::session_file_record::Record;
-use common::erased::{boxed, spawn_blocking};
 use process_image::{Delta, DeltaError};
 use storage::BlobId;
 

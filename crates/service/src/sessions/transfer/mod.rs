@@ -9,15 +9,15 @@ use std::collections::HashSet;
 use std::io;
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
+use base::names::Name;
 use bytes::Bytes;
-use cluster::names::Name;
 use cluster::proto::session_file_record::Record;
 use cluster::proto::{
     Contributors, FinishTask, SessionFileEngine, SessionFileHeader, SessionFileRestrictions,
 };
 use cluster::state::CONTRIBUTORS;
 use common::caller::Caller;
-use common::erased::boxed;
 use common::util::record_file::FileError;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};

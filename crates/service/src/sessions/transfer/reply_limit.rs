@@ -1,6 +1,6 @@
 //! Bounds the memory that parsing an imported reply will take. A JSON value of two bytes can take over a hundred.
 
-use common::erased::spawn_blocking;
+use base::erased::spawn_blocking;
 use common::util::record_file::FileError;
 use serde::Deserialize;
 use serde_json::value::RawValue;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::{DetachRuns, KeyedResponse};
 use cluster::state::{DETACHED_MAX, REPLY_BYTES_MAX};
-use common::erased::boxed;
 use prost::Message as _;
 use serde_json::value::RawValue;
 

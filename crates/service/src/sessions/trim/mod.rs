@@ -10,12 +10,12 @@ use std::collections::HashSet;
 use std::sync::Weak;
 use std::time::{Duration, Instant};
 
-use cluster::names::Name;
+use base::erased::boxed;
+use base::names::Name;
 use cluster::proto::command::Kind;
 use cluster::proto::{KeyedResponse, SessionRecord, TrimHistory};
 use cluster::state::{HISTORY_PACKS, PACKS_MAX};
 use common::config::HistoryConfig;
-use common::erased::boxed;
 use common::util::clock::now_ms;
 use storage::BlobId;
 use supervisor::RunLimits;

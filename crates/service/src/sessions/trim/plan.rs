@@ -3,9 +3,9 @@
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
+use base::erased::boxed;
 use cluster::proto::{CommitRecord, Contributors, SessionRecord};
 use common::caller::Owner;
-use common::erased::boxed;
 use serde::Deserialize;
 use storage::BlobId;
 use supervisor::RunLimits;

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::{CommitRecord, SessionRecord, TaskRecord, TaskState};
 use cluster::state::{COMPLETE_TRIMS, PAGE_ROWS_MAX, StateReader};
 use common::config::HistoryConfig;

@@ -10,6 +10,7 @@ mod types;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{ApprovalDecision, DecideApproval, Reason, TaskRecord};
@@ -19,7 +20,6 @@ use cluster::state::{
 use common::audit::AuditNote;
 use common::caller::{Caller, Owner, Principal, Role};
 use common::config::Config;
-use common::erased::boxed;
 
 use self::contributors::ContributorLookup;
 pub use self::types::{

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use cluster::names::Name;
+use base::names::Name;
 use cluster::proto::{TaskApproval, TaskRecord};
 use common::caller::{Owner, Principal};
 use common::error_code::{CallerError, ErrorCode};

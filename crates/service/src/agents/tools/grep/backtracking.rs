@@ -1,6 +1,6 @@
 //! Evaluates a pattern with V8, in a fresh worker that has run no other code and is killed at the time limit.
 
-use common::erased;
+use base::erased;
 use serde_json::json;
 use supervisor::{Language, NullHost, Outcome, RunAction, RunLimits, RunRequest};
 use tokio::runtime::Handle;

@@ -9,9 +9,9 @@ mod steps;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
+use base::erased;
 use cluster::state::CAPABILITIES_MAX;
 use common::config::ProgramsConfig;
-use common::erased;
 use common::util::clock::now_ms;
 use egress::{
     CallFactory, CallLog, CallShape, FailureCode, REQUEST_BYTES_MAX, RepeatTracker, SingleCall,

@@ -15,11 +15,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::erased::spawn_blocking;
 use boon::{
     CompileError, Compiler, ErrorKind, SchemaIndex, Schemas, SchemeUrlLoader, ValidationError,
 };
 use common::caller::Owner;
-use common::erased::spawn_blocking;
 use serde_json::{Map, Value, json};
 
 pub(super) use self::patterns::Matcher;

@@ -24,13 +24,15 @@ pub fn free_bytes(path: &Path) -> io::Result<u64> {
 
 /// The number of inodes of a file system. Each file and directory takes one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct InodeCounts {
+pub struct InodeCounts {
+    /// The inodes that this process can still use.
     pub free: u64,
+    /// All inodes, used or not.
     pub total: u64,
 }
 
 /// Counts the inodes of the file system that contains `path`. Returns `None` if it has no fixed number, like btrfs.
-pub(crate) fn inode_counts(path: &Path) -> io::Result<Option<InodeCounts>> {
+pub fn inode_counts(path: &Path) -> io::Result<Option<InodeCounts>> {
     let found = rustix::fs::statvfs(path)?;
     let counts = InodeCounts {
         free: found.f_favail,
@@ -55,7 +57,7 @@ const TMPFS_MAGIC: i64 = 0x0102_1994;
 ///
 /// # Errors
 /// Fails if `fstatfs` fails.
-pub(crate) fn is_in_memory(file: &File) -> io::Result<bool> {
+pub fn is_in_memory(file: &File) -> io::Result<bool> {
     Ok(rustix::fs::fstatfs(file)?.f_type as i64 == TMPFS_MAGIC)
 }
 

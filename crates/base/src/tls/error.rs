@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use rustls::{CertificateError, ExtendedKeyPurpose, InconsistentKeys};
 
 use super::expiry::ValidityError;
-use super::tls::TlsFiles;
+use super::mutual::TlsFiles;
 
 /// Maximum size of a certificate or key file, in bytes.
 pub(super) const FILE_BYTES_MAX: u64 = 1 << 20;

@@ -12,9 +12,9 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
 
+use super::error::{TlsError, describe_tls_failure};
 use super::expiry::ValidityError;
 use super::pem_files::{CertificateHealth, PemContents, PemFiles, ReloadableConfig};
-use super::tls_error::{TlsError, describe_tls_failure};
 
 /// The ALPN protocol id of HTTP/2.
 const HTTP_2: &[u8] = b"h2";
@@ -106,43 +106,45 @@ pub(super) fn verify_name(
 
 /// The client and server TLS configuration. Cheap to clone; all clones share their state.
 #[derive(Clone)]
-pub(super) struct Tls(Arc<ReloadableConfig<TlsFiles>>);
+pub struct Tls(Arc<ReloadableConfig<TlsFiles>>);
 
 impl Tls {
-    pub(super) fn load(files: &TlsFiles) -> Result<Self, TlsError> {
+    pub(crate) fn load(files: &TlsFiles) -> Result<Self, TlsError> {
         Ok(Self(Arc::new(ReloadableConfig::load(files.clone())?)))
     }
 
-    pub(super) fn reload(&self) -> Result<bool, TlsError> {
+    pub(crate) fn reload(&self) -> Result<bool, TlsError> {
         self.0.reload()
     }
 
-    pub(super) fn set_own_host(&self, host: &str) {
+    pub(crate) fn set_own_host(&self, host: &str) {
         self.0.host.get_or_init(|| host.to_owned());
     }
 
-    pub(super) fn health(&self) -> CertificateHealth {
+    pub(crate) fn health(&self) -> CertificateHealth {
         self.0.health()
     }
 
-    pub(super) fn expires_in_secs(&self) -> Option<i64> {
+    pub(crate) fn expires_in_secs(&self) -> Option<i64> {
         self.0.expires_in_secs()
     }
 
-    pub(super) fn validity_error(&self) -> Option<ValidityError> {
+    pub(crate) fn validity_error(&self) -> Option<ValidityError> {
         self.0.validity_error()
     }
 
-    pub(super) fn server(&self) -> Arc<ServerConfig> {
+    /// The configuration for accepting a connection.
+    pub fn server(&self) -> Arc<ServerConfig> {
         self.0.config().server
     }
 
-    pub(super) fn client(&self) -> Arc<ClientConfig> {
+    /// The configuration for opening a connection.
+    pub fn client(&self) -> Arc<ClientConfig> {
         self.0.config().client
     }
 
     /// The name that peers' certificates must have, if it overrides the host in their address.
-    pub(super) fn domain(&self) -> Option<&str> {
+    pub fn domain(&self) -> Option<&str> {
         self.0.files.domain.as_deref()
     }
 }

@@ -1,11 +1,11 @@
 //! The credentials that this node presents to its peers and requires from them.
 
+mod secret;
+
 use std::net::SocketAddr;
 
-use super::expiry::ValidityError;
-use super::secret::ClusterSecret;
-use super::tls::{Tls, TlsFiles};
-use super::tls_error::TlsError;
+pub use self::secret::{ClusterSecret, MalformedSecret};
+use crate::tls::{CertificateHealth, Tls, TlsError, TlsFiles, ValidityError};
 
 /// A shared secret, certificates, both or nothing.
 #[derive(Clone, Default)]
@@ -69,22 +69,24 @@ impl Credentials {
     }
 
     /// The state of the certificates, which is the default without TLS.
-    pub fn certificate_health(&self) -> super::CertificateHealth {
+    pub fn certificate_health(&self) -> CertificateHealth {
         self.tls.as_ref().map(Tls::health).unwrap_or_default()
     }
 
     /// Sets the `host:port` that this node advertises, so that its certificates are checked for that host.
-    pub(crate) fn set_own_address(&self, address: &str) {
+    pub fn set_own_address(&self, address: &str) {
         if let (Some(tls), Some((host, _))) = (&self.tls, address.rsplit_once(':')) {
             tls.set_own_host(host);
         }
     }
 
-    pub(super) fn secret(&self) -> Option<&ClusterSecret> {
+    /// The shared secret, if there is one.
+    pub fn secret(&self) -> Option<&ClusterSecret> {
         self.secret.as_ref()
     }
 
-    pub(super) fn tls(&self) -> Option<&Tls> {
+    /// The certificates, if there are any.
+    pub fn tls(&self) -> Option<&Tls> {
         self.tls.as_ref()
     }
 }

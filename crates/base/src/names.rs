@@ -7,16 +7,32 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::state::is_name;
-
+/// Maximum length of a tag, session or setting name, in bytes.
+pub const NAME_BYTES_MAX: usize = 256;
 /// Maximum length of an owner name, in bytes.
 pub const OWNER_BYTES_MAX: usize = 200;
 
 const OWNER_DELIMITER: char = '\u{1}';
 
+/// Validates a user-chosen name: not empty, not too long, and without control characters.
+///
+/// The state machine applies this rule, so a change needs a feature level.
+pub fn is_name(text: &str) -> bool {
+    (1..=NAME_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control)
+}
+
 /// Returns whether `text` is a valid, non-empty owner name. (`admin` is stored as the empty string.)
 pub fn is_owner(text: &str) -> bool {
     text.len() <= OWNER_BYTES_MAX && is_name(text)
+}
+
+/// The author of a write. Both fields are empty for the cluster's internal writes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Writer<'a> {
+    /// The authenticated caller.
+    pub principal: &'a str,
+    /// The owner of any object that the write creates; empty means `admin`.
+    pub owner: &'a str,
 }
 
 /// A name qualified by its owner. It is serialized in its stored form.

@@ -75,12 +75,12 @@ impl ClusterSecret {
     }
 
     /// The token to send with requests.
-    pub(super) fn token(&self) -> HeaderValue {
+    pub fn token(&self) -> HeaderValue {
         self.token.clone()
     }
 
     /// Whether `token` was derived from this secret or the secondary one. Compares in constant time.
-    pub(super) fn accepts(&self, token: &HeaderValue) -> bool {
+    pub fn accepts(&self, token: &HeaderValue) -> bool {
         self.accepted_tokens
             .iter()
             .any(|accepted| accepted.as_bytes().ct_eq(token.as_bytes()).into())

@@ -11,8 +11,8 @@ use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::sync::watch;
 
+use super::error::{FILE_BYTES_MAX, TlsError};
 use super::expiry::{Validity, ValidityError, chain_error};
-use super::tls_error::{FILE_BYTES_MAX, TlsError};
 
 /// The files of one TLS configuration.
 pub(super) trait PemFiles {

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use rustls::{CertificateError, RootCertStore, ServerConfig};
 use tokio_rustls::TlsAcceptor;
 
+use super::error::TlsError;
 use super::expiry::ValidityError;
+use super::mutual::{verify_as_server, verify_name};
 use super::pem_files::{CertificateHealth, PemContents, PemFiles, ReloadableConfig};
-use super::tls::{verify_as_server, verify_name};
-use super::tls_error::TlsError;
 
 /// The ALPN ids of the protocols that the HTTP ports serve, in order of preference.
 const PROTOCOLS: [&[u8]; 2] = [b"http/1.1", b"http/1.0"];
@@ -64,7 +64,7 @@ impl PemFiles for HttpTlsFiles {
             path: self.key.clone(),
             expected: "an unencrypted private key",
         })?;
-        let mut config = ServerConfig::builder_with_provider(super::tls::provider())
+        let mut config = ServerConfig::builder_with_provider(super::mutual::provider())
             .with_safe_default_protocol_versions()
             .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key))
             .map_err(|cause| TlsError::UnusablePair {

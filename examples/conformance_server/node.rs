@@ -10,14 +10,14 @@ use anyhow::Context;
 use cluster::node::{Cluster, Options as ClusterOptions};
 use common::config::{Config, QuotasConfig};
 use egress::Egress;
+use runs::executions::Executions;
+use runs::run::Runs;
 use service::Services;
-use service::blobs::Blobs;
-use service::executions::Executions;
-use service::quotas::Quotas;
-use service::run::Runs;
-use service::tasks::{Runner, Tasks};
 use storage::LocalBlobs;
+use stored_data::blobs::Blobs;
+use stored_data::quotas::Quotas;
 use supervisor::{Engine, Options, Workers};
+use tasks::{Runner, Tasks};
 
 /// An output limit that is accepted when a task is created, but rejected when the task runs.
 pub const ACCEPTED_OUTPUT_BYTES: u64 = 1 << 40;

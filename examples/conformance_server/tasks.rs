@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use common::caller::Caller;
 use mcp_v8::mcp::{McpHandler, caller_of};
 use rmcp::{ErrorData, RoleServer, model::*, service::RequestContext};
+use runs::run::{ExecutionRequest, Language, LimitOverrides, RunOptions};
 use serde_json::{json, value::to_raw_value};
-use service::run::{ExecutionRequest, Language, LimitOverrides, RunOptions};
-use service::tasks::NewTask;
+use tasks::NewTask;
 
 use crate::{input, node::ACCEPTED_OUTPUT_BYTES};
 

@@ -14,8 +14,8 @@ use egress::Egress;
 use egress::net::Sockets;
 use futures::future::BoxFuture;
 use mcp_client::McpServers;
-use service::packages::Packages;
-use service::workspace::{RunFileRequest, Workspace, Workspaces};
+use runs::packages::Packages;
+use runs::workspace::{RunFileRequest, Workspace, Workspaces};
 use tokio::net::TcpStream;
 
 /// The value of every secret. No reply may contain it.

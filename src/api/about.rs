@@ -6,7 +6,8 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse;
-use service::{Services, metrics};
+use runs::metrics;
+use service::Services;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

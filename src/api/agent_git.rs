@@ -1,5 +1,6 @@
 //! Routes that exchange commits and edits between an agent's workspace and a checkout.
 
+use agents::{ConflictHandling, RefreshedWorkspace};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
@@ -8,7 +9,6 @@ use axum::response::{IntoResponse as _, Response};
 use common::caller::Caller;
 use serde::Deserialize;
 use service::Services;
-use service::agents::{ConflictHandling, RefreshedWorkspace};
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;

@@ -2,6 +2,8 @@
 
 use std::convert::Infallible;
 
+use agents::projects::DiffBase;
+use agents::{AgentLog, AgentReport, AgentUpdate, AppliedChanges};
 use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri, header};
@@ -11,8 +13,6 @@ use common::caller::Caller;
 use futures::{Stream, StreamExt as _};
 use serde::Deserialize;
 use service::Services;
-use service::agents::{AgentLog, AgentReport, AgentUpdate, AppliedChanges};
-use service::projects::DiffBase;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;

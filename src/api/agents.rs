@@ -1,5 +1,8 @@
 //! Routes that start, inspect, message, fork, cancel and delete agents.
 
+use agents::{
+    Agent, AgentFork, AgentForks, AgentList, AgentMessage, AgentStatus, CreatedAgent, NewAgent,
+};
 use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
@@ -7,9 +10,6 @@ use axum::response::{IntoResponse as _, Response};
 use common::caller::Caller;
 use serde::Deserialize;
 use service::Services;
-use service::agents::{
-    Agent, AgentFork, AgentForks, AgentList, AgentMessage, AgentStatus, CreatedAgent, NewAgent,
-};
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;

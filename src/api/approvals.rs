@@ -7,17 +7,17 @@ use common::audit::AuditNote;
 use common::caller::Caller;
 use serde::Deserialize;
 use service::Services;
-use service::tasks::approvals::{Approval, ApprovalId, DecisionChannel, MalformedApprovalId};
+use tasks::approvals::{Approval, ApprovalId, DecisionChannel, MalformedApprovalId};
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::{ApprovalBody, ApprovalListBody, DecidedBody, DecisionBody};
 
 use super::Problem;
 use super::id_path::IdPath;
 use super::input::{self, JsonBody};
 use super::openapi::problems;
 use super::tasks::task_id;
-use crate::wire::{ApprovalBody, ApprovalListBody, DecidedBody, DecisionBody};
 
 problems! {
     ListProblems: InvalidRequest NotMember NoLeader Lagging;

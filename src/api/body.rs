@@ -5,15 +5,15 @@ use common::config::RunOptions;
 use common::error_code::ErrorCode;
 use common::util::text;
 use common::with_run_options;
+use runs::workspace::FilePath;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
-use service::workspace::FilePath;
 use utoipa::IntoParams;
+use wire::{ExecutionRequestBody, LanguageName};
 
 use super::Problem;
 use super::input::{BufferedBody, json, query};
 use super::parts::MultipartForm;
-use crate::wire::{ExecutionRequestBody, LanguageName};
 
 with_run_options! {
     query

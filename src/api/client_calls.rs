@@ -6,11 +6,15 @@ use axum::Json;
 use axum::extract::{Path, State};
 use common::caller::Caller;
 use common::error_code::ErrorCode;
+use runs::client_tools::CallResult;
 use service::Services;
-use service::client_tools::CallResult;
-use service::tasks::ClaimRequest;
+use tasks::ClaimRequest;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::{
+    CallReceiptBody, CallResultBody, ClaimRequestBody, ClaimedCallsBody, RenewRequestBody,
+    RenewedCallsBody,
+};
 
 use super::Problem;
 use super::executions::execution_id;
@@ -19,10 +23,6 @@ use super::input::JsonBody;
 use super::openapi::problems;
 use super::prefer::LONG_POLL_MAX;
 use super::tasks::task_id;
-use crate::wire::{
-    CallReceiptBody, CallResultBody, ClaimRequestBody, ClaimedCallsBody, RenewRequestBody,
-    RenewedCallsBody,
-};
 
 const LEASE_MS_DEFAULT: u64 = 30_000;
 

@@ -16,11 +16,11 @@ use service::Services;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::diagnosis::{ClusterProblem, ClusterReport};
 
 use super::openapi::problems;
 use super::survey::{Surveyor, answer, target};
 use super::{Problem, input};
-use crate::wire::diagnosis::{ClusterProblem, ClusterReport};
 
 /// Maximum wait for the list of engines, which reads every session.
 const ENGINES_TIMEOUT: Duration = Duration::from_secs(20);
@@ -137,7 +137,7 @@ struct MemberStatusBody {
     disk_free_inodes: Option<u64>,
     /// The trend of the disk; omitted shortly after a start.
     #[serde(skip_serializing_if = "Option::is_none")]
-    disk_forecast: Option<crate::wire::diagnosis::DiskForecastBody>,
+    disk_forecast: Option<wire::diagnosis::DiskForecastBody>,
     /// The size of its log and state, in bytes.
     stored_bytes: u64,
     /// The number of running executions.

@@ -1,17 +1,17 @@
 //! The route that defines the code tool for an application's own model.
 
+use agents::code_tool::CodeToolDefinition;
 use axum::Json;
 use axum::extract::State;
 use common::caller::Caller;
 use service::Services;
-use service::code_tool::CodeToolDefinition;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::CodeToolRequestBody;
 
 use super::Problem;
 use super::input::JsonBody;
 use super::openapi::problems;
-use crate::wire::CodeToolRequestBody;
 
 problems! {
     DefineProblems: InvalidRequest InvalidJson LimitTooLarge BodyTooLarge SessionsOff SessionNotFound TemplateNotFound

@@ -9,16 +9,16 @@ use axum::response::sse::{Event as SseEvent, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use common::caller::Caller;
 use futures::{Stream, StreamExt};
+use runs::executions::RunEvents;
+use runs::run::{ClientEvent, Event};
 use service::Services;
-use service::executions::RunEvents;
-use service::run::{ClientEvent, Event};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::{ClientCallBody, GapBody, LineBody, StartBody};
 
 use super::Problem;
 use super::executions::{OneProblems, execution_id};
 use super::prefer::Prefer;
-use crate::wire::{ClientCallBody, GapBody, LineBody, StartBody};
 
 /// The route for execution events.
 pub fn routes() -> OpenApiRouter<Services> {

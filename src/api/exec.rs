@@ -6,18 +6,18 @@ use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use common::audit::AuditNote;
 use common::caller::Caller;
+use runs::run::{Execution, Status};
 use serde::Serialize;
 use service::Services;
-use service::run::{Execution, Status};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::{ExecutionBody, ExecutionRequestBody};
 
 use super::input::BufferedBody;
 use super::openapi::problems;
 use super::prefer::Prefer;
 use super::{Problem, body, events};
-use crate::wire::{ExecutionBody, ExecutionRequestBody};
 
 problems! {
     Problems: InvalidRequest InvalidJson LimitTooLarge BodyTooLarge CodeTooLarge UnsupportedMediaType

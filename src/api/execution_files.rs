@@ -7,9 +7,9 @@ use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 use common::caller::Caller;
 use common::error_code::ErrorCode;
+use runs::workspace::FileContents;
 use service::Services;
-use service::sessions::Point;
-use service::workspace::FileContents;
+use sessions::Point;
 
 use super::Problem;
 use super::executions::execution_id;

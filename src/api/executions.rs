@@ -7,17 +7,17 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use common::caller::Caller;
 use common::error_code::ErrorCode;
+use runs::run::{ExecutionId, ListPage, OutputQuery, Status};
 use serde::Deserialize;
 use service::Services;
-use service::run::{ExecutionId, ListPage, OutputQuery, Status};
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::{CancelBody, ExecutionBody, ExecutionListBody, OutputBody};
 
 use super::openapi::problems;
 use super::prefer::{LONG_POLL_MAX, Prefer};
 use super::{Problem, input};
-use crate::wire::{CancelBody, ExecutionBody, ExecutionListBody, OutputBody};
 
 problems! {
     ListProblems: InvalidRequest NodeNotFound NodeUnreachable;
@@ -104,7 +104,7 @@ pub struct PageQuery {
 
 /// Parses an execution id from a URL path. A malformed id is reported as not found.
 pub fn execution_id(text: &str) -> Result<ExecutionId, Problem> {
-    text.parse().map_err(|error: service::run::MalformedId| {
+    text.parse().map_err(|error: runs::run::MalformedId| {
         let detail = format!("{text:?} is not a valid execution id: {error}");
         Problem::new(ErrorCode::ExecutionNotFound, detail)
     })
@@ -127,15 +127,16 @@ pub async fn list(
     uri: Uri,
 ) -> Result<Json<ExecutionListBody>, Problem> {
     let query: ListQuery = input::query(&uri)?;
-    let after =
-        match query.cursor {
-            None => None,
-            Some(cursor) => Some(cursor.parse().map_err(
-                |error: service::run::MalformedCursor| {
+    let after = match query.cursor {
+        None => None,
+        Some(cursor) => Some(
+            cursor
+                .parse()
+                .map_err(|error: runs::run::MalformedCursor| {
                     Problem::invalid("cursor", error.to_string())
-                },
-            )?),
-        };
+                })?,
+        ),
+    };
     let limit = validate_range("limit", query.limit, LIST_LIMIT, LIST_LIMIT_MAX)?;
     let page = ListPage {
         after,

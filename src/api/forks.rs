@@ -5,7 +5,7 @@ use axum::extract::{Path, State};
 use common::caller::Caller;
 use serde::Serialize;
 use service::Services;
-use service::sessions::ForkNode;
+use sessions::ForkNode;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;

@@ -5,18 +5,18 @@ use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use common::caller::{Caller, Role};
-use common::config::WhileWaiting;
-use common::config::{Bound, Hazard, PerLimit, hazards};
+use common::config::{Bound, Hazard, PerLimit, WhileWaiting, hazards};
+use runs::readiness::NodeState;
 use serde::{Deserialize, Serialize};
-use service::{NodeState, Services};
+use service::Services;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::diagnosis::ClusterProblem;
 
 use super::openapi::HealthProblems;
 use super::survey::Surveyor;
 use super::{Problem, input};
-use crate::wire::diagnosis::ClusterProblem;
 
 /// The health routes.
 pub fn routes() -> OpenApiRouter<Services> {

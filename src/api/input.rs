@@ -15,9 +15,9 @@ use common::util::{json_text, text};
 use percent_encoding::percent_decode_str;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use service::Services;
+use wire::{JsonKind, LARGE_BODY_HINT, MalformedName, check_names};
 
 use super::Problem;
-use crate::wire::{JsonKind, LARGE_BODY_HINT, MalformedName, check_names};
 
 /// A fully buffered request body, within the server's size limit.
 pub struct BufferedBody(pub Bytes);
@@ -74,7 +74,7 @@ pub fn value(body: &[u8]) -> Result<serde_json::Value, Problem> {
     if text.trim_ascii().is_empty() {
         return Ok(serde_json::Value::Null);
     }
-    check_names(&text, JsonKind::Value)?;
+    check_names(&text, JsonKind::Value).map_err(name_problem)?;
     // Skipping a value checks only its syntax, so it succeeds for valid JSON that exceeds a limit of the parser.
     json_text::parse(&text).map_err(|error| match serde_json::from_str::<IgnoredAny>(&text) {
         Err(_) => json_problem(&error, None),
@@ -104,17 +104,15 @@ pub fn json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
     // A field of raw JSON can hold a lone surrogate, so replace them only if another field has one.
     object(&text).or_else(|problem| match json_text::replace_lone_surrogates(&text) {
         Cow::Owned(replaced) => {
-            check_names(&text, JsonKind::Request)?;
+            check_names(&text, JsonKind::Request).map_err(name_problem)?;
             object(&replaced)
         }
         Cow::Borrowed(_) => Err(problem),
     })
 }
 
-impl From<MalformedName> for Problem {
-    fn from(error: MalformedName) -> Self {
-        Self::new(ErrorCode::InvalidRequest, error.to_string()).with_field(error.field)
-    }
+fn name_problem(error: MalformedName) -> Problem {
+    Problem::new(ErrorCode::InvalidRequest, error.to_string()).with_field(error.field)
 }
 
 fn object<T: DeserializeOwned>(text: &str) -> Result<T, Problem> {

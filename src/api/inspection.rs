@@ -4,19 +4,19 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use common::caller::Caller;
+use runs::files::{DatabasePreview, Error};
+use runs::workspace::FilePath;
 use serde::Deserialize;
 use service::Services;
-use service::files::{DatabasePreview, Error};
-use service::sessions::Point;
-use service::workspace::FilePath;
+use sessions::Point;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::VariableListBody;
 
 use super::openapi::problems;
 use super::sessions::{DiffProblems, point};
 use super::{Problem, input};
-use crate::wire::VariableListBody;
 
 problems! {
     TableProblems: InvalidRequest SessionsOff SessionNotFound HeapNotFound FileNotFound FileConflict HeapDamaged

@@ -9,10 +9,10 @@ use service::access::{KeyInfo, Keys};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::rfc3339;
 
 use super::Problem;
 use super::openapi::CommonProblems;
-use crate::wire::rfc3339;
 
 /// The route `/api/keys`.
 pub fn routes() -> OpenApiRouter<Services> {

@@ -13,11 +13,11 @@ use service::Services;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::markdown::{self, MarkdownNode};
 
 use super::Problem;
 use super::input::JsonBody;
 use super::openapi::problems;
-use crate::wire::markdown::{self, MarkdownNode};
 
 /// The route changes nothing, so viewers may use it although its method is `POST`.
 pub const PATH: &str = "/api/markdown";

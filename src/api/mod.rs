@@ -3,7 +3,7 @@
 //! Each file defines its own routes; the router and the OpenAPI document are both generated from the handlers'
 //! annotations. `body` parses the body of `POST /api/exec`, `input` has the parsers that all routes share, `problem`
 //! renders errors, `guard` checks `Host` and `Origin`, and `access` authenticates the caller.
-//! The JSON types are in `crate::wire`, shared with MCP.
+//! The JSON types are in `wire`, shared with MCP.
 
 mod about;
 mod access;

@@ -6,7 +6,7 @@ use axum::extract::{MatchedPath, Request};
 use axum::middleware::Next;
 use axum::response::Response;
 use common::caller::Caller;
-use service::metrics;
+use runs::metrics;
 use tracing::{Span, field};
 
 /// Counts and times the request. The response carries the caller's `X-Request-Id`, or a generated one.

@@ -13,9 +13,9 @@ use utoipa::openapi::path::Operation;
 use utoipa::openapi::response::{Response, ResponseBuilder};
 use utoipa::openapi::{OpenApi as Document, PathItem, Ref, RefOr};
 use utoipa::{IntoResponses, OpenApi};
+use wire::{GapBody, LineBody};
 
 use super::problem::{CONTENT_TYPE, Problem};
-use crate::wire::{GapBody, LineBody};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -41,7 +41,7 @@ use crate::wire::{GapBody, LineBody};
         (name = "access", description = "Identities, owners and quotas"),
         (name = "operations", description = "Node health, metrics and metadata"),
     ),
-    components(schemas(service::agents::AgentDelta, service::agents::AgentOutput, Problem, crate::wire::StartBody, LineBody, GapBody, ErrorCode))
+    components(schemas(agents::AgentDelta, agents::AgentOutput, Problem, wire::StartBody, LineBody, GapBody, ErrorCode))
 )]
 struct Api;
 

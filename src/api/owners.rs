@@ -10,14 +10,14 @@ use common::caller::{Caller, Role};
 use serde::{Deserialize, Serialize};
 use service::Services;
 use service::access::AuthenticatedCaller;
-use service::quotas::holdings::{Holding, QuotaUse};
+use stored_data::quotas::holdings::{Holding, QuotaUse};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::rfc3339;
 
 use super::openapi::{CommonProblems, problems};
 use super::{Problem, input};
-use crate::wire::rfc3339;
 
 problems! {
     ListProblems: InvalidRequest;

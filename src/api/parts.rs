@@ -7,12 +7,12 @@ use axum::http::{HeaderMap, Uri, header};
 use bytes::Bytes;
 use common::error_code::ErrorCode;
 use futures::FutureExt as _;
-use service::workspace::{FileContents, FilePath};
+use runs::workspace::{FileContents, FilePath};
 use url::form_urlencoded::Serializer;
+use wire::UniqueFiles;
 
 use super::Problem;
 use super::disposition::Disposition;
-use crate::wire::UniqueFiles;
 
 const PATH_HINT: &str =
     "choose a file's path with the name of its part, as in `curl -F in/data.csv=@FILE`";

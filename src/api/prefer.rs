@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
+use agents::code_tool::ModelReply;
 use axum::http::HeaderMap;
-use service::code_tool::ModelReply;
-use service::run::Execution;
-use service::tasks::Task;
-
-use crate::wire::{ExecutionBody, TaskBody};
+use runs::run::Execution;
+use tasks::Task;
+use wire::{ExecutionBody, TaskBody};
 
 /// The request preferences (RFC 7240) that this server honours.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

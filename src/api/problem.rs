@@ -161,7 +161,7 @@ impl<E: CallerError> From<E> for Problem {
 #[cfg(test)]
 mod tests {
     use http_body_util::BodyExt;
-    use service::run;
+    use runs::run;
 
     use super::*;
 

@@ -7,10 +7,11 @@ use axum::response::Response;
 use common::caller::Caller;
 use serde::Deserialize;
 use service::Services;
-use service::tasks::{QuestionId, Signal};
+use tasks::{QuestionId, Signal};
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::{StepListBody, TaskBody, TimelineBody};
 
 use super::Problem;
 use super::exec::header_key;
@@ -18,7 +19,6 @@ use super::id_path::IdPath;
 use super::input::{self, BufferedBody};
 use super::openapi::problems;
 use super::tasks::{created_response, task_id};
-use crate::wire::{StepListBody, TaskBody, TimelineBody};
 
 problems! {
     SignalProblems: InvalidRequest InvalidJson BodyTooLarge TaskNotFound TaskState IdempotencyConflict QueueFull OlderMember
@@ -164,8 +164,8 @@ pub async fn timeline(
     let id = task_id(&id)?;
     let query: TimelineQuery = input::query(&uri)?;
     let until = query.cursor.as_deref().map(str::parse::<u64>).transpose();
-    let until = until
-        .map_err(|_| Problem::invalid("cursor", service::tasks::MalformedTaskCursor.to_string()))?;
+    let until =
+        until.map_err(|_| Problem::invalid("cursor", tasks::MalformedTaskCursor.to_string()))?;
     let limit = query.limit.unwrap_or(100);
     let page = state.tasks.timeline(&caller, &id, until, limit).await?;
     Ok(Json(page.into()))

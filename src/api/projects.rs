@@ -1,10 +1,10 @@
 //! The route that lists the projects on which agents can work.
 
+use agents::projects::ProjectList;
 use axum::Json;
 use axum::extract::State;
 use common::caller::Caller;
 use service::Services;
-use service::projects::ProjectList;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

@@ -6,16 +6,14 @@ use axum::http::{HeaderMap, StatusCode};
 use common::audit::AuditNote;
 use common::caller::Caller;
 use service::Services;
-use service::sessions::{
-    CreationKey, Error, Point, SessionInfo, SessionOptions, check_id, generate_name,
-};
+use sessions::{CreationKey, Error, Point, SessionInfo, SessionOptions, check_id, generate_name};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::{CreateSessionBody, ForkedFrom, SessionBody};
 
 use super::Problem;
 use super::input::JsonBody;
 use super::openapi::problems;
-use crate::wire::{CreateSessionBody, ForkedFrom, SessionBody};
 
 problems! {
     CreateProblems: InvalidRequest InvalidJson BodyTooLarge SessionsOff SessionNotFound SessionExists HeapNotFound

@@ -35,7 +35,7 @@ fn move_to_caller(request: &mut Request) -> Result<(), Problem> {
     let Some(id) = input::take_parameter(request, "session_id")? else {
         return Ok(());
     };
-    service::sessions::check_id("session_id", &id)?;
+    sessions::check_id("session_id", &id)?;
     let extensions = request.extensions_mut();
     let caller = extensions
         .remove::<Caller>()

@@ -9,21 +9,21 @@ use axum::response::{IntoResponse as _, Response};
 use common::audit::AuditNote;
 use common::caller::{Caller, Role};
 use futures::TryStreamExt as _;
+use runs::files::DiffRequest;
 use serde::Deserialize;
 use service::Services;
-use service::files::DiffRequest;
-use service::sessions::{Error, Point, SessionQuery, Sessions};
+use sessions::{Error, Point, SessionQuery, Sessions};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::{
+    CommitListBody, HandOverBody, LEFT_HEAP, PurgeBody, PurgeReportBody, ReflogBody,
+    RenameSessionBody, ResetSessionBody, SessionBody, SessionDiffBody, SessionListBody,
+};
 
 use super::Problem;
 use super::input::{self, JsonBody};
 use super::openapi::problems;
-use crate::wire::{
-    CommitListBody, HandOverBody, LEFT_HEAP, PurgeBody, PurgeReportBody, ReflogBody,
-    RenameSessionBody, ResetSessionBody, SessionBody, SessionDiffBody, SessionListBody,
-};
 
 problems! {
     ReadProblems: InvalidRequest SessionsOff SessionNotFound HeapNotFound HeapDamaged Unavailable NotMember NoLeader Lagging;

@@ -7,9 +7,8 @@ use cluster::proto::admin_server::Admin;
 use cluster::proto::{NodeStatusReply, NodeStatusRequest, StateHashRequest, Target};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, WeakShared, join_all};
-use service::metrics::risks;
-
-use crate::wire::diagnosis::{ClusterProblem, ClusterReport, PROBLEM_KINDS, StateHash};
+use runs::metrics::risks;
+use wire::diagnosis::{ClusterProblem, ClusterReport, PROBLEM_KINDS, StateHash};
 
 /// Maximum wait for one node's answer.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -6,17 +6,15 @@ use axum::http::Uri;
 use common::caller::{Caller, Role};
 use serde::Deserialize;
 use service::Services;
-use service::tags::{Filter, Freshness};
+use sessions::tags::{Filter, Freshness};
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::{HandOverBody, PutTagBody, TagBody, TagListBody, TagVersionBody, ValidationError};
 
 use super::Problem;
 use super::input::{self, JsonBody};
 use super::openapi::problems;
-use crate::wire::{
-    HandOverBody, PutTagBody, TagBody, TagListBody, TagVersionBody, ValidationError,
-};
 
 problems! {
     ListProblems: InvalidRequest NotMember NoLeader Lagging;

@@ -10,13 +10,13 @@ use service::Services;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::TaskBody;
 
 use super::exec::header_key;
 use super::id_path::IdPath;
 use super::openapi::problems;
 use super::tasks::{WriteProblems, created_response, task_id};
 use super::{Problem, input};
-use crate::wire::TaskBody;
 
 problems! {
     StartProblems: InvalidRequest LimitTooLarge TaskNotFound TaskState TemplateNotFound HeapNotFound SessionsOff

@@ -10,20 +10,20 @@ use axum::response::sse::Event;
 use common::caller::Caller;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
+use runs::run::{ExecutionId, OutputQuery};
 use serde::Deserialize;
 use service::Services;
-use service::run::{ExecutionId, OutputQuery};
-use service::tasks::{TaskId, TaskLog, TaskStatus};
+use tasks::{TaskId, TaskLog, TaskStatus};
 use tokio::sync::watch;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::{OutputBody, TaskBody};
 
 use super::id_path::IdPath;
 use super::live::{self, ReadPacer};
 use super::tasks::{ReadProblems, task_id};
 use super::{Problem, input};
-use crate::wire::{OutputBody, TaskBody};
 
 /// Maximum output per event, in bytes.
 const OUTPUT_PAGE_BYTES: u64 = 256 << 10;

@@ -11,10 +11,11 @@ use common::caller::{Caller, Role};
 use common::error_code::ErrorCode;
 use serde::Deserialize;
 use service::Services;
-use service::tasks::{CreatedTask, MalformedTaskId, TaskFilter, TaskId, TaskStatus};
+use tasks::{CreatedTask, MalformedTaskId, TaskFilter, TaskId, TaskStatus};
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::{HandOverBody, NewTaskBody, OutputBody, TaskBody, TaskListBody};
 
 use super::executions::{PageQuery, WaitQuery};
 use super::id_path::IdPath;
@@ -22,7 +23,6 @@ use super::input::{self, JsonBody};
 use super::openapi::problems;
 use super::prefer::Prefer;
 use super::{Problem, exec};
-use crate::wire::{HandOverBody, NewTaskBody, OutputBody, TaskBody, TaskListBody};
 
 problems! {
     CreateProblems: InvalidRequest InvalidJson LimitTooLarge BodyTooLarge CodeTooLarge IdempotencyConflict TemplateNotFound
@@ -214,7 +214,7 @@ pub async fn list(
         groups_schedules: query.group_schedules,
     };
     let after = query.cursor.as_deref().map(str::parse).transpose();
-    let after = after.map_err(|error: service::tasks::MalformedTaskCursor| {
+    let after = after.map_err(|error: tasks::MalformedTaskCursor| {
         Problem::invalid("cursor", error.to_string())
     })?;
     let limit = query.limit.unwrap_or(LIST_LIMIT);

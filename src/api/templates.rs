@@ -5,15 +5,15 @@ use axum::http::StatusCode;
 use axum::{Extension, Json};
 use common::audit::AuditNote;
 use common::caller::Caller;
+use runs::templates::Template;
 use service::Services;
-use service::templates::Template;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::{PutTemplateBody, TemplateListBody};
 
 use super::Problem;
 use super::input::JsonBody;
 use super::openapi::problems;
-use crate::wire::{PutTemplateBody, TemplateListBody};
 
 problems! {
     ListProblems: NotMember NoLeader Lagging;

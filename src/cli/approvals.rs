@@ -4,13 +4,13 @@ use std::io::{self, Write};
 
 use clap::{Args, Subcommand};
 use common::util::json_text;
-use service::tasks::approvals::ApprovalKind;
+use tasks::approvals::ApprovalKind;
+use wire::{ApprovalBody, ApprovalListBody, DecidedBody, DecisionBody};
 
 use super::exec::{report_refusal, usage_error};
 use super::server::Server;
 use super::session::{parse, percent_encode};
 use super::{Exit, http_client, source};
-use crate::wire::{ApprovalBody, ApprovalListBody, DecidedBody, DecisionBody};
 
 /// Arguments of `approvals`.
 #[derive(Debug, Args)]

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use clap::builder::ArgPredicate;
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use common::config::{SandboxMode, Settings};
-use service::run::Language;
+use runs::run::Language;
+use wire::LanguageName;
 
 use super::admin::AdminArgs;
 use super::approvals::ApprovalsArgs;
@@ -16,7 +17,6 @@ use super::server::DEFAULT_URL;
 use super::session_args::SessionArgs;
 use super::tag::TagArgs;
 use super::task_args::TaskArgs;
-use crate::wire::LanguageName;
 
 const EXAMPLES: &str = "\
 Examples:

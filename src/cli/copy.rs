@@ -9,13 +9,13 @@ use anyhow::{Context as _, bail, ensure};
 use axum::body::Body;
 use axum::http::{Method, Response, StatusCode};
 use hyper::body::Incoming;
+use wire::{FILE_KIND, SessionBody};
 
 use super::exec::report_refusal;
 use super::extract::{FileAttributes, extract};
 use super::server::Server;
 use super::session::{parse, path, percent_encode};
 use super::{Exit, http_client, progress};
-use crate::wire::{FILE_KIND, SessionBody};
 
 const AS_TAR: &str = "?format=tar";
 
@@ -148,7 +148,7 @@ impl SessionCopy<'_> {
 
     async fn put(&self, file: &str, query: &str, body: Body) -> Result<(), CopyError> {
         let reply = self.request(Method::PUT, file, query, Some(body)).await?;
-        for warning in reply.headers().get_all(crate::wire::RUN_WARNING) {
+        for warning in reply.headers().get_all(wire::RUN_WARNING) {
             eprintln!(
                 "mcp-v8: warning: {}",
                 String::from_utf8_lossy(warning.as_bytes())

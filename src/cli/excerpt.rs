@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use agents::code_tool::is_traceback;
 use percent_encoding::percent_decode_str;
-use service::code_tool::is_traceback;
-use service::workspace::{FileContents, FilePath};
+use runs::workspace::{FileContents, FilePath};
 use unicode_width::UnicodeWidthStr as _;
 
 use super::agent::printable;

@@ -15,14 +15,15 @@ use common::hint::Reader;
 use egress::Egress;
 use futures::StreamExt as _;
 use mcp_client::McpServers;
+use python::PythonSetup;
+use runs::packages::Packages;
+use runs::run::{Event, ExecutionRequest, Runs, ScriptOptions, level_prefix};
+use runs::workspace::RunFileRequest;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use service::packages::Packages;
-use service::python::PythonSetup;
-use service::run::{Event, ExecutionRequest, Runs, ScriptOptions, level_prefix};
-use service::workspace::RunFileRequest;
 use supervisor::{Engine, Options, Workers};
 use tokio::signal::unix::{SignalKind, signal};
+use wire::{ExecutionBody, ExecutionRequestBody};
 
 use super::args::{ExecArgs, LanguageArg};
 use super::excerpt::RunSource;
@@ -31,9 +32,7 @@ use super::project::Project;
 use super::report::Report;
 use super::run_stream::{ACCEPT_EVENTS, RunPrinter, print_gap, repeat_header};
 use super::source::{self, Source};
-use super::terminal;
-use super::{Exit, http_client};
-use crate::wire::{ExecutionBody, ExecutionRequestBody};
+use super::{Exit, http_client, terminal};
 
 /// Runs code locally or on a server, and prints the output and result.
 pub async fn exec(args: ExecArgs) -> anyhow::Result<Exit> {
@@ -135,7 +134,7 @@ async fn local(
         }
         None => None,
     };
-    service::tools::Tools::register(&runs, mcp_servers.clone());
+    runs::tools::Tools::register(&runs, mcp_servers.clone());
     let files = RunFileRequest {
         inline: files,
         ..RunFileRequest::default()

@@ -9,8 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context as _, ensure};
 use axum::http::HeaderMap;
 use axum::http::header::LAST_MODIFIED;
-
-use crate::wire::FILE_MODE;
+use wire::FILE_MODE;
 
 /// A download is never writable by other users, and never setuid, setgid or sticky.
 const MODE_MASK: u32 = 0o7022;

@@ -9,13 +9,12 @@ use common::caller::Role;
 use common::util::duration::parse as time;
 use serde::Serialize;
 use service::access::Key;
+use wire::rfc3339;
 
-use super::Exit;
 use super::admin::{
     AdminError, Connection, ConnectionArgs, OutputFormat, columns, print, report_outcome,
 };
-use super::terminal;
-use crate::wire::rfc3339;
+use super::{Exit, terminal};
 
 /// Create, list and revoke API keys.
 ///

@@ -1,16 +1,16 @@
 //! The columns that each list has on a terminal.
 
+use agents::Agent;
+use agents::code_tool::strip_escapes;
 use common::util::clock::now_ms;
 use jiff::Timestamp;
-use service::agents::Agent;
-use service::code_tool::strip_escapes;
-use service::tasks::TaskStatus;
-use service::templates::Template;
+use runs::templates::Template;
+use tasks::TaskStatus;
+use wire::{CommitBody, LeftHeapBody, SessionBody, StepBody, TagBody, TaskBody};
 
 use super::progress::format_bytes;
 use super::repl::typed_code;
 use super::table::Table;
-use crate::wire::{CommitBody, LeftHeapBody, SessionBody, StepBody, TagBody, TaskBody};
 
 /// The table of `session list`.
 pub fn sessions(rows: &[SessionBody]) -> Table {

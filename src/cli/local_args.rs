@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::anyhow;
 use clap::Args;
 use common::config::{Config, Machine, RunOptions, SandboxMode, Settings};
-use service::run::Allowlists;
+use runs::run::Allowlists;
 
 use super::args::LanguageArg;
 

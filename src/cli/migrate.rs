@@ -8,20 +8,19 @@ use axum::http::Method;
 use bytes::Bytes;
 use common::config::RunOptions;
 use common::error_code::ErrorCode;
+use runs::run::Status;
 use serde::Serialize;
 use serde_json::Value;
 use service::migration::{RunResponse, volatile_expression};
-use service::run::Status;
-
-use super::Exit;
-use super::exec::{problem, report_refusal};
-use super::http_client::{self, Reply};
-use super::session::{parse, path};
-use super::terminal;
-use crate::wire::{
+use wire::{
     CommitBody, CommitListBody, ErrorBody, ExecutionBody, ExecutionRequestBody, LanguageName,
     ResetSessionBody, SessionBody,
 };
+
+use super::exec::{problem, report_refusal};
+use super::http_client::{self, Reply};
+use super::session::{parse, path};
+use super::{Exit, terminal};
 
 /// Number of commits requested per page of history.
 const PAGE: usize = 100;

@@ -2,11 +2,11 @@
 
 use std::io::Write;
 
+use agents::code_tool::{is_traceback, without_repeated_cause};
 use anyhow::{Context as _, bail};
 use common::hint::Reader;
+use runs::workspace::FileContents;
 use serde::Deserialize;
-use service::code_tool::{is_traceback, without_repeated_cause};
-use service::workspace::FileContents;
 
 use super::Exit;
 use super::excerpt::RunSource;

@@ -8,15 +8,15 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, Response, StatusCode};
 use bytes::Bytes;
 use common::caller::RepeatHeader;
+use runs::run::{ConsoleLevel, level_prefix};
 use serde::Deserialize;
-use service::run::{ConsoleLevel, level_prefix};
 use tokio::sync::watch;
+use wire::{GapBody, LineBody, LineLevel, StartBody};
 
 use super::event_stream::EventStream;
 use super::http_client::{self, ConnectionLost, Refused, Reply};
 use super::report::Report;
 use super::terminal;
-use crate::wire::{GapBody, LineBody, LineLevel, StartBody};
 
 /// The request header that asks `/api/exec` for events. An older node ignores it and responds with JSON.
 pub const ACCEPT_EVENTS: (&str, &str) = ("accept", "text/event-stream");

@@ -4,7 +4,7 @@ use std::io::Read as _;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use service::run::ScriptOptions;
+use runs::run::ScriptOptions;
 
 /// The options of `exec --language bash`.
 #[derive(Debug, Args)]

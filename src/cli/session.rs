@@ -11,6 +11,11 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
+use wire::{
+    CommitListBody, CreateSessionBody, HandOverBody, LEFT_HEAP, LeftHeapBody, PurgeBody,
+    PurgeReportBody, ReflogBody, RenameSessionBody, ResetSessionBody, SessionBody, SessionDiffBody,
+    SessionListBody, runs,
+};
 
 use super::copy::copy;
 use super::exec::report_refusal;
@@ -19,13 +24,7 @@ use super::migrate::migrate;
 use super::repl::typed_code;
 use super::server::Server;
 use super::session_args::{PointArgs, SessionArgs, SessionCommand};
-use super::terminal;
-use super::{Exit, lists, progress};
-use crate::wire::{
-    CommitListBody, CreateSessionBody, HandOverBody, LEFT_HEAP, LeftHeapBody, PurgeBody,
-    PurgeReportBody, ReflogBody, RenameSessionBody, ResetSessionBody, SessionBody, SessionDiffBody,
-    SessionListBody, runs,
-};
+use super::{Exit, lists, progress, terminal};
 
 /// Number of sessions requested per page.
 const PAGE: usize = 1000;
@@ -93,9 +92,7 @@ pub async fn session(args: SessionArgs) -> anyhow::Result<Exit> {
             persist_tmp,
             options,
         } => {
-            let from = heap
-                .is_none()
-                .then_some(crate::wire::ForkedFrom::Session(session));
+            let from = heap.is_none().then_some(wire::ForkedFrom::Session(session));
             let body = CreateSessionBody {
                 name: Some(name),
                 from,

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use wire::CreateSessionBody;
 
 use super::server::Server;
-use crate::wire::CreateSessionBody;
 
 /// Arguments of `session`.
 #[derive(Debug, Args)]

@@ -5,12 +5,12 @@ use std::io;
 use axum::http::Method;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
+use wire::{HandOverBody, PutTagBody, TagBody, TagListBody, TagVersionBody};
 
 use super::exec::{report_refusal, usage_error};
 use super::server::Server;
 use super::session::{parse, percent_encode};
 use super::{Exit, http_client, lists, source};
-use crate::wire::{HandOverBody, PutTagBody, TagBody, TagListBody, TagVersionBody};
 
 /// Number of tags requested per page.
 const PAGE: usize = 1000;

@@ -4,7 +4,11 @@ use std::collections::BTreeMap;
 
 use axum::http::Method;
 use bytes::Bytes;
-use service::tasks::TaskStatus;
+use tasks::TaskStatus;
+use wire::{
+    CreateSessionBody, ForkedFrom, HandOverBody, NewTaskBody, SessionBody, StepListBody, TaskBody,
+    TaskListBody,
+};
 
 use super::args::LanguageArg;
 use super::exec::{report_refusal, usage_error};
@@ -15,10 +19,6 @@ use super::source::{self, Source};
 use super::task_args::{CreateArgs, TaskArgs, TaskCommand};
 use super::task_text::{write_details, write_line, write_steps};
 use super::{Exit, http_client, lists, task_follow};
-use crate::wire::{
-    CreateSessionBody, ForkedFrom, HandOverBody, NewTaskBody, SessionBody, StepListBody, TaskBody,
-    TaskListBody,
-};
 
 /// Maximum number of tasks requested per page.
 const PAGE: usize = 1000;
@@ -317,7 +317,7 @@ impl Tasks {
                 if !reply.status.is_success() {
                     return report_refusal(&reply);
                 }
-                parse::<crate::wire::OutputBody>(&reply)?.data
+                parse::<wire::OutputBody>(&reply)?.data
             }
         };
         let json = serde_json::json!({ "output": output });

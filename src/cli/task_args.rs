@@ -1,11 +1,11 @@
 //! The arguments of `mcp-v8 task`.
 
 use clap::{Args, Subcommand};
+use wire::Overlap;
 
 use super::args::LanguageArg;
 use super::run_options::RunOptionArgs;
 use super::server::Server;
-use crate::wire::Overlap;
 
 /// Arguments of `task`.
 #[derive(Debug, Args)]

@@ -3,13 +3,12 @@
 use std::io::{self, Write as _};
 
 use anyhow::ensure;
-use service::tasks::TaskStatus;
+use tasks::TaskStatus;
+use wire::{OutputBody, TaskBody};
 
-use super::Exit;
 use super::event_stream::EventStream;
 use super::server::Server;
-use super::terminal;
-use crate::wire::{OutputBody, TaskBody};
+use super::{Exit, terminal};
 
 /// How much printed output is retained for comparisons. This is the size of the largest event.
 const TAIL_BYTES: usize = 256 << 10;

@@ -2,14 +2,14 @@
 
 use std::io::{self, IsTerminal as _};
 
-use service::code_tool::is_traceback;
-use service::tasks::TaskStatus;
+use agents::code_tool::is_traceback;
+use tasks::TaskStatus;
+use wire::{StepListBody, TaskBody, summary};
 
 use super::agent::printable;
 use super::excerpt::RunSource;
 use super::lists::task_status;
 use super::terminal;
-use crate::wire::{StepListBody, TaskBody, summary};
 
 pub fn write_line(task: &TaskBody, out: &mut dyn io::Write) -> io::Result<()> {
     let session = task.session.as_deref().unwrap_or("-");

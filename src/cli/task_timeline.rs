@@ -2,7 +2,8 @@
 
 use std::io;
 
-use service::run::program::timeline::TimelineEventKind;
+use runs::run::program::timeline::TimelineEventKind;
+use wire::{TimelineBody, TimelineEventBody};
 
 use super::exec::report_refusal;
 use super::lists::age;
@@ -10,7 +11,6 @@ use super::server::Server;
 use super::session::{parse, percent_encode};
 use super::table::Table;
 use super::{Exit, http_client};
-use crate::wire::{TimelineBody, TimelineEventBody};
 
 /// Maximum number of events requested per page.
 const PAGE_EVENTS_MAX: usize = 1000;

@@ -6,8 +6,9 @@ use std::io;
 use anyhow::{anyhow, bail};
 use axum::http::Method;
 use clap::{Args, Subcommand};
-use service::templates::Template;
-use service::workspace::{FileContents, FilePath};
+use runs::templates::Template;
+use runs::workspace::{FileContents, FilePath};
+use wire::{PutTemplateBody, SessionBody, TemplateListBody};
 
 use super::args::LanguageArg;
 use super::exec::{report_refusal, usage_error};
@@ -18,7 +19,6 @@ use super::server::Server;
 use super::session::{self, parse, percent_encode};
 use super::source::{self, Source};
 use super::{Exit, lists};
-use crate::wire::{PutTemplateBody, SessionBody, TemplateListBody};
 
 /// Arguments of `template`.
 #[derive(Debug, Args)]

@@ -1,7 +1,8 @@
 //! Generates the list of problems, and checks the alert rules against it.
 
+use wire::diagnosis::PROBLEM_KINDS;
+
 use super::{check_generated_section, head, row};
-use crate::wire::diagnosis::PROBLEM_KINDS;
 
 fn sentence(text: &str) -> String {
     format!("{}{}.", text[..1].to_uppercase(), &text[1..])

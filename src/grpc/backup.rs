@@ -4,8 +4,8 @@ use cluster::proto::backup_server::Backup;
 use cluster::proto::{SaveBackupReply, SaveBackupRequest};
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use service::backup::{Backups, Error};
 use storage::BlobId;
+use stored_data::backup::{Backups, Error};
 use tonic::{Request, Response, Status};
 
 /// One node's implementation of the backup service.

@@ -11,8 +11,8 @@ use cluster::proto::{
 use cluster::state::LowDisk;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use service::blobs::{BLOB_BYTES_MAX, Blobs, CENSUS_BLOBS_MAX, chunks};
 use storage::{BlobError, BlobId};
+use stored_data::blobs::{BLOB_BYTES_MAX, Blobs, CENSUS_BLOBS_MAX, chunks};
 use tonic::{Request, Response, Status, Streaming};
 
 /// One node's implementation of the blob service.

@@ -7,8 +7,8 @@ use cluster::membership::ChangeError;
 use cluster::node::{Cluster, DiskLevel, Options};
 use cluster::proto::blobs_server::BlobsServer;
 use common::config::{BlobCopies, ScrubConfig};
-use service::blobs::{BlobOptions, Blobs, GRACE};
 use storage::LocalBlobs;
+use stored_data::blobs::{BlobOptions, Blobs, GRACE};
 use tonic::service::Routes;
 
 use super::blobs::BlobsService;

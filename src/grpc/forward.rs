@@ -10,13 +10,13 @@ use cluster::proto::{
 use common::caller::Caller;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
+use runs::client_calls::{CallOwner, Locator};
+use runs::client_tools::CallResult;
+use runs::executions::Executions;
+use runs::run::{ExecutionId, ForwardedRun, RequestWire, Runs};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use service::client_calls::{CallOwner, Locator};
-use service::client_tools::CallResult;
-use service::executions::Executions;
-use service::run::{ExecutionId, ForwardedRun, RequestWire, Runs};
-use service::sessions::Sessions;
+use sessions::Sessions;
 use tonic::{Request, Response, Status};
 
 use super::error_status;

@@ -11,13 +11,13 @@ use common::caller::{Caller, Role};
 use common::error_code::{CallerError as _, ErrorCode};
 use serde_json::value::RawValue;
 use service::access::Access;
-use service::sessions::{HeapId, MalformedHeap};
-use service::tags::{Error, Filter, Freshness, NewTag, Tag, Tags};
+use sessions::tags::{Error, Filter, Freshness, NewTag, Tag, Tags};
+use sessions::{HeapId, MalformedHeap};
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
+use wire::ValidationError;
 
 use super::{deadline, error_status};
-use crate::wire::ValidationError;
 
 /// The default page size.
 const LIMIT: usize = 100;

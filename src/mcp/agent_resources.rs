@@ -1,12 +1,12 @@
 //! Agents as MCP resources: `agent://{id}` and its `/log`, `/report` and `/diff`.
 
+use agents::projects::DiffBase;
+use agents::{Agents, Error};
 use common::caller::Caller;
 use common::error_code::CallerError as _;
 use rmcp::ErrorData;
 use rmcp::model::{CacheScope, ReadResourceResult, ResourceContents, ResourceTemplate};
 use serde_json::json;
-use service::agents::{Agents, Error};
-use service::projects::DiffBase;
 
 use super::error::error_data;
 use super::file_links;

@@ -13,11 +13,11 @@ use rmcp::model::{
     CallToolResponse, InputRequest, InputRequiredResult, InputResponses, ServerRequest,
 };
 use rmcp::service::RequestContext;
+use runs::run::Event;
 use serde_json::{Value, json};
 use service::Services;
-use service::run::Event;
-use service::tasks::approvals::{Approval, ApprovalKind, Decision, DecisionChannel};
-use service::tasks::{Error, NewTask, Task, TaskId};
+use tasks::approvals::{Approval, ApprovalKind, Decision, DecisionChannel};
+use tasks::{Error, NewTask, Task, TaskId};
 
 use super::console::CallNotifier;
 use super::error::ToolError;

@@ -13,8 +13,8 @@ use rmcp::model::{
 };
 use rmcp::service::RequestContext;
 use rmcp::{Peer, RoleServer};
+use runs::run::ConsoleLevel;
 use serde_json::json;
-use service::run::ConsoleLevel;
 use tokio::time::Instant;
 
 /// Maximum log messages per call. Later lines are only available in the execution's output.

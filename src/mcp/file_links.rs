@@ -2,12 +2,12 @@
 
 use percent_encoding::utf8_percent_encode;
 use rmcp::model::{CallToolResult, ContentBlock, ResourceContents};
-use service::run::ExecutionId;
-use service::sessions::HeapId;
-use service::workspace::FileContents;
+use runs::run::ExecutionId;
+use runs::workspace::FileContents;
+use sessions::HeapId;
+use wire::{PATH, SEGMENT};
 
 use super::{resources, run_files, workspace};
-use crate::wire::{PATH, SEGMENT};
 
 /// The URI of a file that an execution returned.
 pub(super) fn execution_file_uri(id: &ExecutionId, path: &str) -> String {

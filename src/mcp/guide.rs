@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
+use agents::code_tool::{Features, bounded_list, duration};
 use common::config::RunConfig;
-use service::code_tool::{Features, bounded_list, duration};
 
 /// Some clients show a model only this much of the instructions, and no tool descriptions until it asks for them.
 const SUMMARY_BYTES_MAX: usize = 250;
@@ -141,7 +141,7 @@ fn retention(config: &RunConfig) -> String {
 
 #[cfg(test)]
 mod tests {
-    use service::code_tool::{Features, run_js_description};
+    use agents::code_tool::{Features, run_js_description};
 
     use super::*;
 

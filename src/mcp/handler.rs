@@ -7,6 +7,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use ::tasks::{NewTask, Tasks};
 use common::audit::Target;
 use common::caller::{Caller, Role};
 use common::config::ClientAccess;
@@ -23,7 +24,6 @@ use rmcp::model::{
 use rmcp::service::RequestContext;
 use rmcp::{ErrorData, RoleServer, ServerHandler};
 use service::Services;
-use service::tasks::{NewTask, Tasks};
 
 use super::audit::{RequestAudit, resource_target, task_target};
 use super::console::CallNotifier;

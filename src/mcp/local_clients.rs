@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use common::config::{ClientAccess, Config, McpConfig};
+use runs::client_grants::GrantError;
 use serde::{Deserialize, Serialize};
 use service::Services;
-use service::client_grants::GrantError;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::sync::CancellationToken;
 

@@ -3,8 +3,8 @@
 use cluster::proto::TaskAsk;
 use common::util::json_text;
 use rmcp::model::InputRequest;
+use runs::run::program::OUTCOME_SIGNAL;
 use serde_json::{Value, json};
-use service::run::program::OUTCOME_SIGNAL;
 
 /// Where the answer is in a form response. Form fields can only hold primitive values.
 enum AnswerLocation {

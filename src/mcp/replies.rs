@@ -8,9 +8,9 @@ use axum::response::Response;
 use common::config::McpReplies;
 use rmcp::ErrorData;
 use rmcp::model::{CallToolResult, ContentBlock};
+use runs::workspace::Picture;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use service::workspace::Picture;
 
 use super::transport::error_reply;
 

@@ -10,12 +10,12 @@ use rmcp::ErrorData;
 use rmcp::model::{
     CacheScope, MetaObject, ReadResourceResult, Resource, ResourceContents, ResourceTemplate,
 };
+use runs::executions::Executions;
+use runs::run::{Error, Execution, ExecutionId, OutputQuery};
 use serde_json::{Value, json};
-use service::executions::Executions;
-use service::run::{Error, Execution, ExecutionId, OutputQuery};
+use wire::ExecutionBody;
 
 use super::file_links;
-use crate::wire::ExecutionBody;
 
 const PAGE_BYTES_DEFAULT: u64 = 256 << 10;
 const PAGE_BYTES_MAX: u64 = 1 << 20;

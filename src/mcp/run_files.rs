@@ -3,7 +3,7 @@
 use common::caller::Caller;
 use rmcp::ErrorData;
 use rmcp::model::{CacheScope, ReadResourceResult, ResourceTemplate};
-use service::files::Files;
+use runs::files::Files;
 
 use super::file_links;
 use super::workspace::{decode_name, read_error};

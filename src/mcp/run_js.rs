@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use ::tasks::{EarlierAttempt, NewTask};
 use common::caller::Caller;
 use rmcp::RoleServer;
 use rmcp::model::{CallToolRequestParams, CallToolResponse};
 use rmcp::service::RequestContext;
 use service::Services;
-use service::tasks::{EarlierAttempt, NewTask};
 
 use super::approvals::WaitingRun;
 use super::console::CallNotifier;

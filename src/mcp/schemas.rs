@@ -55,8 +55,8 @@ pub(super) fn result_schemas(tools: &[Definition]) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use agents::code_tool::Features;
     use common::config::RunConfig;
-    use service::code_tool::Features;
 
     use super::*;
     use crate::mcp::tools::all;

@@ -2,14 +2,14 @@
 
 use std::sync::{Arc, Once};
 
+use agents::code_tool::Permissions;
 use axum::http::request::Parts;
 use common::caller::Caller;
 use common::config::{ClientAccess, McpReplies};
 use rmcp::RoleServer;
 use rmcp::service::RequestContext;
+use runs::run::Allowlists;
 use service::Services;
-use service::code_tool::Permissions;
-use service::run::Allowlists;
 
 use super::guide::{self, DataLocation};
 use super::replies;

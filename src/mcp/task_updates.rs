@@ -14,7 +14,7 @@ use rmcp::{ErrorData, Peer, RoleServer};
 use serde::Deserialize;
 use serde_json::json;
 use service::Services;
-use service::tasks::{TaskId, TaskWatcher};
+use tasks::{TaskId, TaskWatcher};
 
 use super::error::error_data;
 use super::handler::client_supports_tasks;

@@ -17,13 +17,13 @@ use rmcp::model::{
 };
 use serde_json::Value;
 use service::Services;
-use service::tasks::{Error, NewTask, Signal, Task, TaskId, TaskStatus, Tasks};
+use tasks::{Error, NewTask, Signal, Task, TaskId, TaskStatus, Tasks};
+use wire::rfc3339;
 
 use super::error::{ToolError, error_data};
 use super::revocation::unless_revoked;
 use super::tools::task_reply;
 use super::{approvals, questions, replies};
-use crate::wire::rfc3339;
 
 /// How long a call waits by default for its task to finish before it returns the task instead.
 pub(super) const INLINE_RESULT_WAIT: Duration = Duration::from_secs(2);

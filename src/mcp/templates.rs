@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use agents::code_tool::bounded_list;
 use rmcp::model::Tool;
+use runs::templates::Template;
 use serde_json::json;
-use service::code_tool::bounded_list;
-use service::sessions::DEFAULT_TEMPLATE;
-use service::templates::Template;
+use sessions::DEFAULT_TEMPLATE;
 
 /// The tools that accept `template`.
 const TOOLS: [&str; 6] = [

@@ -7,13 +7,13 @@ use futures::TryStreamExt as _;
 use percent_encoding::percent_decode_str;
 use rmcp::ErrorData;
 use rmcp::model::{CacheScope, ReadResourceResult, ResourceContents, ResourceTemplate};
+use runs::files::{Error, Files};
+use runs::workspace::{EntryKind, FilePath};
 use serde_json::json;
-use service::files::{Error, Files};
-use service::workspace::{EntryKind, FilePath};
+use wire::DirectoryBody;
 
 use super::error::error_data;
 use super::file_links;
-use crate::wire::DirectoryBody;
 
 /// The URI prefix of session files.
 pub(super) const SCHEME: &str = "workspace://";

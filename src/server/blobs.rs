@@ -8,12 +8,13 @@ use ::cluster::archive::{Restore, majority_is_empty};
 use ::cluster::node::Cluster;
 use anyhow::Context as _;
 use common::config::{BlobsConfig, BucketConfig, ClusterConfig, Config, S3Durability};
-use service::archive::{Archive, Target, UploadSchedule};
-use service::archive_progress::ArchiveProgress;
-use service::backup::{BucketRepository, Repository};
-use service::blobs::{BlobOptions, Blobs, BucketStorage};
-use service::{archive, metrics};
+use runs::metrics;
 use storage::{Bucket, Claim, LocalBlobs, S3Blobs};
+use stored_data::archive;
+use stored_data::archive::{Archive, Target, UploadSchedule};
+use stored_data::archive_progress::ArchiveProgress;
+use stored_data::backup::{BucketRepository, Repository};
+use stored_data::blobs::{BlobOptions, Blobs, BucketStorage};
 use tokio::sync::watch;
 
 use super::data_directory::DataDirectory;

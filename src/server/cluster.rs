@@ -6,8 +6,10 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use cluster::node::{Cluster, Failure, NodeDetails, Options, Phase};
 use common::config::{ClusterConfig, Config};
-use service::run::Runs;
-use service::{NodeState, Services, metrics};
+use runs::metrics;
+use runs::readiness::NodeState;
+use runs::run::Runs;
+use service::Services;
 use supervisor::Engine;
 use tokio::sync::watch;
 

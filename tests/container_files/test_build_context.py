@@ -32,7 +32,7 @@ class BuildInputTests(unittest.TestCase):
 
     def test_an_excluded_input_of_each_kind_is_reported(self):
         inputs = {
-            "a source of the node": "crates/service/src/templates/build.rs",
+            "a source of the node": "crates/runs/src/templates/build.rs",
             "a file of the console": "console/components/notebook/composer.js",
             "a page of the manual": "docs/install.md",
             "a file that a build script reads": "worker/rustflags",
@@ -49,7 +49,7 @@ class BuildInputTests(unittest.TestCase):
 
     def test_a_nested_directory_and_an_exception_in_the_wrong_case_are_reported(self):
         messages = missing_inputs(self.inputs, BUILD_STAGE, f"{DOCKERIGNORE}\n**/templates\nCargo.lock\n!cargo.lock")
-        self.assertIn(".dockerignore excludes crates/service/src/templates/build.rs", messages)
+        self.assertIn(".dockerignore excludes crates/runs/src/templates/build.rs", messages)
         self.assertIn(".dockerignore excludes Cargo.lock", messages)
 
     def test_an_omitted_or_misplaced_copy_is_reported(self):

@@ -5,6 +5,7 @@ pub mod caller;
 pub mod config;
 pub mod error_code;
 pub mod fair_semaphore;
+pub mod forwarding;
 pub mod hint;
 pub mod net;
 pub mod util;

@@ -10,15 +10,14 @@
 use std::error::Error as StdError;
 use std::time::Duration;
 
+use agents::Agents;
 use base::erased::boxed;
 use cluster::proto::ErasureTarget;
-
-use crate::agents::Agents;
-use crate::client_calls::ClientCalls;
-use crate::executions::Executions;
-use crate::run::Runs;
-use crate::sessions::Sessions;
-use crate::tools::Tools;
+use runs::client_calls::ClientCalls;
+use runs::executions::Executions;
+use runs::run::Runs;
+use runs::tools::Tools;
+use sessions::Sessions;
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -8,8 +8,7 @@ use cluster::state::{StateReader, StoreError};
 use common::caller::{Caller, Owner};
 use common::error_code::{CallerError, ErrorCode};
 use common::hint::Hint;
-
-use crate::cluster_code;
+use stored_data::cluster_code;
 
 /// The number of hex digits in a full id.
 const DIGITS: usize = 32;

@@ -1,51 +1,18 @@
-//! The service layer. Each service has its own folder and a handle that is cheap to clone.
+//! Constructs a node's services and bundles them for the front ends, as [`Services`].
+//!
+//! A use case belongs here only if it spans the crates below. Each service has a handle that is cheap to clone.
+//!
+//! * `access`: authentication with API keys or an issuer's tokens.
+//! * `erasure`: erases an owner, a session or a task from all nodes and the bucket; `cache_eraser`: from this node's
+//!   executions, processes and caches.
+//! * `migration`: moves an engine's sessions to this node's engine by replaying them.
+//! * `id_prefix`: expands abbreviated task and agent ids.
 
 pub mod access;
-pub mod agents;
-mod allowlists;
-pub mod archive;
-pub mod archive_progress;
-pub mod backup;
-pub mod blobs;
 pub mod cache_eraser;
-mod capability;
-pub mod client_calls;
-pub mod client_grants;
-pub mod client_tools;
-mod cluster_code;
-pub mod code_tool;
-mod diff;
-pub mod engines;
 pub mod erasure;
-pub mod executions;
-pub mod files;
-mod forwarding;
-mod gzip;
-pub mod history_packs;
 pub mod id_prefix;
-mod internal_error;
-pub mod metrics;
 pub mod migration;
-mod names;
-pub mod packages;
-pub mod phases;
-pub mod projects;
-mod proposal;
-pub mod python;
-pub mod quotas;
-mod readiness;
-pub mod run;
 mod services;
-pub mod sessions;
-pub mod tags;
-pub mod tasks;
-pub mod templates;
-pub mod tools;
-pub mod webhook;
-pub mod workspace;
 
-pub use gzip::compress_gzip;
-pub use internal_error::{BrokenInvariant, RecordError};
-pub use quotas::over_quota::OverQuota;
-pub use readiness::{NodeState, Readiness};
 pub use services::Services;

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use agents::code_tool::CodeTool;
+use agents::{AgentParts, Agents};
 use base::erased::boxed;
 use base::tls::HttpCertificate;
 use cluster::node::Cluster;
@@ -11,32 +13,30 @@ use common::caller::{Caller, Role};
 use common::config::Config;
 use egress::Egress;
 use mcp_client::McpServers;
+use runs::client_grants::ClientGrants;
+use runs::executions::Executions;
+use runs::files::Files;
+use runs::packages::Packages;
+use runs::readiness::Readiness;
+use runs::run::{Runs, default_limits};
+use runs::templates::Templates;
+use runs::tools::Tools;
+use runs::workspace::Workspaces;
+use sessions::Sessions;
+use sessions::tags::Tags;
+use stored_data::backup::Backups;
+use stored_data::blobs::Blobs;
+use stored_data::engines::Engines;
+use stored_data::quotas::Quotas;
+use stored_data::quotas::holdings::Holdings;
 use supervisor::{Options, Workers};
+use tasks::Tasks;
+use tasks::approvals::Approvals;
 use tokio_util::sync::CancellationToken;
 
-use super::Readiness;
 use super::access::Access;
-use super::agents::{AgentParts, Agents};
-use super::backup::Backups;
-use super::blobs::Blobs;
 use super::cache_eraser::CacheEraser;
-use super::client_grants::ClientGrants;
-use super::code_tool::CodeTool;
-use super::engines::Engines;
-use super::executions::Executions;
-use super::files::Files;
 use super::migration::Migrator;
-use super::packages::Packages;
-use super::quotas::Quotas;
-use super::run::{Runs, default_limits};
-use super::sessions::{self, Sessions};
-use super::tags::Tags;
-use super::tasks::Tasks;
-use super::tasks::approvals::Approvals;
-use super::templates::Templates;
-use super::tools::Tools;
-use super::workspace::Workspaces;
-use crate::quotas::holdings::Holdings;
 
 /// All services that a node's HTTP, MCP and gRPC front ends use. Cheap to clone.
 #[derive(Clone)]
@@ -86,7 +86,7 @@ pub struct Services {
     /// The certificate of the HTTP ports, which the server sets if they serve TLS.
     pub http_certificate: Option<HttpCertificate>,
     /// The verifier of the archive, if the node has a bucket.
-    pub archive: Option<crate::archive::ArchiveVerifier>,
+    pub archive: Option<stored_data::archive::ArchiveVerifier>,
     /// The resources that each owner holds.
     pub holdings: Holdings,
     /// The audit log, or `None` if auditing is off.
@@ -193,7 +193,7 @@ impl Services {
                 blobs.clone(),
                 quotas.clone(),
                 &config,
-                crate::run::largest_limits(&config.run),
+                runs::run::largest_limits(&config.run),
                 directory.join("restore"),
             )?),
         };

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use agents::projects::Refs;
 use prost::Message;
-use service::projects::Refs;
 
 use super::assert_confined;
 use crate::Target;

@@ -9,13 +9,13 @@ use cluster::proto::{
 use common::util::record_file::{Encoder, FileError};
 use egress::StoredJournal;
 use prost::Message;
+use runs::run::fuzzing::CommandReplayer;
+use runs::run::{Status, StoredReply};
+use runs::workspace::{ChangeKind, Packer};
 use serde_json::json;
-use service::blobs::{Pack, PackEncoding};
-use service::run::fuzzing::CommandReplayer;
-use service::run::{Status, StoredReply};
-use service::sessions::{ImportPart, ImportReader};
-use service::workspace::{ChangeKind, Packer};
+use sessions::{ImportPart, ImportReader};
 use storage::BlobId;
+use stored_data::blobs::{Pack, PackEncoding};
 
 use super::{PACK_CONTENTS, assert_confined, assert_storable, host_calls};
 use crate::Target;
@@ -176,7 +176,7 @@ fn check_journal(text: &str) -> bool {
 
 /// Stored replies that together use most fields.
 pub(super) fn reply_seeds() -> [Vec<u8>; 3] {
-    let path = |text: &str| service::workspace::FilePath::of_request(text).expect("a valid path");
+    let path = |text: &str| runs::workspace::FilePath::of_request(text).expect("a valid path");
     let mut packer = Packer::new(PackEncoding::Compressed, |_| Ok(()));
     packer
         .add_file(path("a/b"), PACK_CONTENTS, Some(0o644), Some(1))
@@ -196,7 +196,7 @@ pub(super) fn reply_seeds() -> [Vec<u8>; 3] {
         "given": {"input": {"a": 1}, "allow_net": ["a.example"], "limits": {"timeout_ms": 5}, "script": {"env": {"A": "b"}, "cwd": "a"}},
     });
     let run = StoredReply::decode(run.to_string().as_bytes()).expect("a valid reply");
-    let failure = service::run::fuzzing::reply(supervisor::Outcome::TimedOut(None), 1, false);
+    let failure = runs::run::fuzzing::reply(supervisor::Outcome::TimedOut(None), 1, false);
     [upload, run, failure].map(|reply| reply.encode())
 }
 

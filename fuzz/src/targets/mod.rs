@@ -8,9 +8,9 @@ pub mod token_deltas;
 pub mod worker_frames;
 
 use prost::Message;
+use runs::run::StoredReply;
 use serde_json::{Value, json};
-use service::blobs::{Pack, PackEncoding};
-use service::run::StoredReply;
+use stored_data::blobs::{Pack, PackEncoding};
 use worker_protocol::FromWorker;
 use worker_protocol::from_worker::Frame;
 

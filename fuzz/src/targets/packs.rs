@@ -6,11 +6,11 @@ use bytes::Bytes;
 use cluster::proto::{HistoryPack, PackedCommit};
 use futures::TryStreamExt as _;
 use prost::Message;
+use runs::workspace::{ChangeKind, Entry, FilePath, Packer, RunFileRequest, Workspace};
 use serde_json::json;
-use service::blobs::{Pack, PackEncoding};
-use service::history_packs;
-use service::workspace::{ChangeKind, Entry, FilePath, Packer, RunFileRequest, Workspace};
 use storage::BlobId;
+use stored_data::blobs::{Pack, PackEncoding};
+use stored_data::history_packs;
 use worker_protocol::{BlockingCall, Topic};
 
 use super::{PACK_CONTENTS, file_entry, imports};

@@ -5,8 +5,8 @@ use cluster::proto::{HistoryPack, PackedCommit};
 use process_image::layout::{PAGE, REGION_START};
 use process_image::{Delta, EngineId, PageSet, StateId, TOKEN_STREAMS, TableChange, TokenDelta};
 use prost::Message;
-use service::blobs::CompressedFormat;
-use service::history_packs;
+use stored_data::blobs::CompressedFormat;
+use stored_data::history_packs;
 
 use crate::Target;
 

@@ -2,10 +2,10 @@
 
 use bytes::BytesMut;
 use prost::Message as _;
+use runs::run::fuzzing;
+use runs::workspace::{FilePath, RunFileRequest};
 use serde_json::json;
-use service::blobs::{Pack, PackEncoding};
-use service::run::fuzzing;
-use service::workspace::{FilePath, RunFileRequest};
+use stored_data::blobs::{Pack, PackEncoding};
 use supervisor::{Outcome, take_frame};
 use worker_protocol::from_worker::Frame;
 use worker_protocol::{

@@ -119,7 +119,7 @@ impl Asset {
     /// The compressed text. A file is compressed on first use, which takes about a millisecond.
     pub fn gzip(&self) -> &[u8] {
         self.gzip
-            .get_or_init(|| service::compress_gzip(self.text.as_bytes()))
+            .get_or_init(|| runs::gzip::compress_gzip(self.text.as_bytes()))
     }
 }
 

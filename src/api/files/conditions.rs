@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::http::{HeaderMap, HeaderName, header};
-use service::workspace::{Conditions, ContentTag, TagMatch};
+use runs::workspace::{Conditions, ContentTag, TagMatch};
 
 use crate::api::Problem;
 

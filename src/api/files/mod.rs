@@ -12,13 +12,14 @@ use common::caller::Caller;
 use common::error_code::ErrorCode;
 use common::util::media_type;
 use futures::{StreamExt as _, TryStreamExt as _};
+use runs::files::{Error, FileTarget, Upload, UploadFormat};
+use runs::workspace::{ContentTag, Entry, EntryKind, FilePath, Refusal};
 use serde::Deserialize;
 use service::Services;
-use service::files::{Error, FileTarget, Upload, UploadFormat};
-use service::workspace::{ContentTag, Entry, EntryKind, FilePath, Refusal};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
+use wire::{DirectoryBody, FILE_KIND, FILE_MODE, RUN_WARNING};
 
 use self::conditions::{
     ReadPrecondition, conditions, evaluate_preconditions, if_range_matches, modified_time,
@@ -28,7 +29,6 @@ use super::exec::merge_idempotency_key;
 use super::inspection::point_at;
 use super::openapi::problems;
 use super::{Problem, input};
-use crate::wire::{DirectoryBody, FILE_KIND, FILE_MODE, RUN_WARNING};
 
 problems! {
     ReadProblems: InvalidRequest SessionsOff SessionNotFound FileNotFound FileConflict FileChanged RangeNotSatisfiable

@@ -14,9 +14,9 @@ use cluster::proto::{SaveBackupReply, SaveBackupRequest};
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde::Serialize;
-use service::backup;
-use service::backup::{BucketRepository, Repository, Summary, Target};
 use storage::{BlobError, BlobId, ObjectUrl};
+use stored_data::backup;
+use stored_data::backup::{BucketRepository, Repository, Summary, Target};
 use tonic::Status;
 
 use super::args::OutputFormat;

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use cluster::proto::{BlobRound, BlobStandingReply, BlobStandingRequest, DeclareBlobsLostRequest};
 use serde::Serialize;
-use service::blobs::CENSUS_BLOBS_MAX;
 use storage::BlobId;
+use stored_data::blobs::CENSUS_BLOBS_MAX;
+use wire::rfc3339;
 
 use super::args::OutputFormat;
 use super::connection::Connection;
 use super::error::AdminError;
 use super::print::{columns, print};
 use crate::cli::Exit;
-use crate::wire::rfc3339;
 
 const NAMES_SHOWN_MAX: usize = 20;
 

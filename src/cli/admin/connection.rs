@@ -14,10 +14,10 @@ use common::config::{CredentialSource, default_directory, is_own_directory};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use tonic::{Code, Request, Response, Status};
+use wire::diagnosis::is_confirmed;
 
 use super::args::ConnectionArgs;
 use super::error::{AdminError, RetryDecision, failure_message, is_audit_refusal, retry_decision};
-use crate::wire::diagnosis::is_confirmed;
 
 /// The default address of a node's cluster port.
 const ENDPOINT: &str = "127.0.0.1:7000";

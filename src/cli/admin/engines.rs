@@ -8,7 +8,7 @@ use cluster::proto::{
     ResumeEngineRequest, SetEngineRequest, SuspendEngineRequest,
 };
 use serde::Serialize;
-use service::sessions::engine_in;
+use sessions::engine_in;
 
 use super::args::OutputFormat;
 use super::connection::Connection;

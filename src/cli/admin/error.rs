@@ -6,7 +6,7 @@ use base::tls::describe_tls_failure;
 use cluster::peers::AddressError;
 use common::config::CredentialsError;
 use common::error_code::ErrorCode;
-use service::executions::EXACT_CODE;
+use runs::executions::EXACT_CODE;
 use tonic::{Code, Status};
 
 use crate::cli::Exit;

@@ -4,8 +4,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use service::backup::{Error, Source};
 use storage::{MalformedObjectUrl, ObjectUrl};
+use stored_data::backup::{Error, Source};
 
 /// A backup location: a local path or an S3 URL.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,11 +7,11 @@ use base::erased::spawn_blocking;
 use cluster::log::{InspectedRecord, Record, inspect};
 use cluster::types::EntryPayload;
 use serde::Serialize;
+use wire::rfc3339;
 
 use super::args::{LogArgs, OutputFormat};
 use super::error::AdminError;
 use crate::cli::{Exit, terminal};
-use crate::wire::rfc3339;
 
 /// One log record as printed. Empty fields are omitted.
 #[derive(Default, Serialize)]

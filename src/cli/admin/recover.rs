@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use serde::Serialize;
-use service::backup;
-use service::backup::Target;
+use stored_data::backup;
+use stored_data::backup::Target;
 
 use super::args::{OutputFormat, RecoverArgs};
 use super::error::AdminError;

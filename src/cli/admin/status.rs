@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use cluster::proto::NodeStatusReply;
 use common::util::hex;
 use serde::Serialize;
+use wire::diagnosis::{ClusterProblem, StateHash, voters};
 
 use super::args::OutputFormat;
 use super::connection::Connection;
@@ -15,7 +16,6 @@ use super::members::{MemberRow, rows};
 use super::print::{columns, print};
 use super::survey::Survey;
 use crate::cli::Exit;
-use crate::wire::diagnosis::{ClusterProblem, StateHash, voters};
 
 /// The status of the cluster, based on the nodes that responded.
 #[derive(Serialize)]
@@ -87,7 +87,7 @@ struct NodeRow {
     /// `None` if the file system reports no count.
     disk_free_inodes: Option<u64>,
     disk: String,
-    disk_forecast: Option<crate::wire::diagnosis::DiskForecastBody>,
+    disk_forecast: Option<wire::diagnosis::DiskForecastBody>,
     /// The ids of the voters that the node cannot connect to.
     unreachable: Vec<u64>,
     isolated: bool,

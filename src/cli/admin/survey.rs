@@ -6,10 +6,10 @@ use cluster::peers::PeerChannel;
 use cluster::proto::admin_client::AdminClient;
 use cluster::proto::{AdminMember, NodeStatusReply, StateHashRequest};
 use futures::future::join_all;
+use wire::diagnosis::{ClusterReport, StateHash};
 
 use super::connection::{Connection, STATUS_TIMEOUT, target};
 use super::error::AdminError;
-use crate::wire::diagnosis::{ClusterReport, StateHash};
 
 /// The statuses of all nodes that responded.
 pub struct Survey {

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
+use agents::Budget;
 use clap::{Args, Subcommand};
-use service::agents::Budget;
 
 use super::branch::BranchArgs;
 use crate::cli::run_options::RunOptionArgs;

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use service::agents::{AppliedChanges, RefreshedWorkspace};
+use agents::{AppliedChanges, RefreshedWorkspace};
 
 use super::text::{count, printable};
 

@@ -2,8 +2,8 @@
 
 use std::io::Write;
 
+use agents::{Agent, AgentEvent, AgentStatus, WaitReason};
 use anyhow::Context as _;
-use service::agents::{Agent, AgentEvent, AgentStatus, WaitReason};
 
 use super::path;
 use super::text::Transcript;

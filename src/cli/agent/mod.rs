@@ -9,25 +9,24 @@ mod text;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::PathBuf;
 
-use anyhow::Context as _;
-use axum::http::Method;
-use serde::Serialize;
-use service::agents::{
+use agents::{
     Agent, AgentFork, AgentImage, AgentList, AgentLog, AgentMessage, AgentReport, AgentStatus,
     AppliedChanges, NewAgent, RefreshedWorkspace,
 };
-use service::workspace::Base64;
+use anyhow::Context as _;
+use axum::http::Method;
+use runs::workspace::Base64;
+use serde::Serialize;
 use tokio::signal::unix::{SignalKind, signal};
 
 pub use self::args::AgentArgs;
 use self::args::AgentCommand;
 pub use self::text::printable;
 use self::text::{Style, Transcript};
-use super::Exit;
 use super::http_client::{self, Refused, Reply};
-use super::lists;
 use super::server::Server;
 use super::session::{parse, percent_encode};
+use super::{Exit, lists};
 use crate::cli::terminal;
 
 /// The server's maximum page size.

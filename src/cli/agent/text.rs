@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
 
-use service::agents::{
+use agents::code_tool::strip_escapes;
+use agents::{
     Agent, AgentDelta, AgentEvent, AgentEventKind, AgentOutput, AgentToolCall, DeltaKind,
 };
-use service::code_tool::strip_escapes;
 
 const RESULT_LINES_MAX: usize = 6;
 const LINE_CHARS_MAX: usize = 160;

@@ -6,11 +6,10 @@ mod trial;
 use std::io::Write as _;
 use std::sync::Arc;
 
+use agents::{AgentWarning, checks, projects};
 use base::erased::spawn_blocking;
 use clap::{Arg, Args};
 use common::config::Config;
-use service::agents::{AgentWarning, checks};
-use service::projects;
 
 use self::report::Report;
 use super::Exit;

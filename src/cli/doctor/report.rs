@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use service::agents::AgentWarning;
+use agents::AgentWarning;
 
 const ADVICE: &str = "\
 Put these keys in the server's --config file, in place of any that have the same name. Check the paths first: everyone

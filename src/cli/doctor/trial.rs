@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
+use agents::AgentWarning;
 use anyhow::Context as _;
 use commands::{CommandSpec, Exit, Sandbox, Toolchain, ToolchainStatus};
 use common::config::Config;
 use egress::Egress;
-use service::agents::AgentWarning;
 use tokio::io::AsyncReadExt as _;
 
 use super::report::Report;

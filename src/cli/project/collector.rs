@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use runs::workspace::{FileContents, FilePath, MalformedPath};
 use serde_json::Value;
-use service::workspace::{FileContents, FilePath, MalformedPath};
 
 const BYTES_MAX: usize = 128 << 20;
 const FILES_MAX: usize = 50_000;

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use service::workspace::{FileContents, FilePath};
+use runs::workspace::{FileContents, FilePath};
 
 use self::collector::{Error, FileCollector, unreadable};
 pub use self::scan::is_unfinished;

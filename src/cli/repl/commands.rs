@@ -5,14 +5,13 @@ use std::io::{self, Write as _};
 use anyhow::{Context as _, bail, ensure};
 use clap::ValueEnum as _;
 use serde_json::{Value, json};
+use wire::{CommitBody, CommitListBody, SessionBody, VariableListBody, runs};
 
 use super::client::has_code;
 use super::{Repl, ReplLanguage, generated_name, typed_code};
-use crate::cli::lists;
 use crate::cli::session::{parse, path};
 use crate::cli::table::{Table, single_line, terminal_width, truncate};
-use crate::cli::terminal;
-use crate::wire::{CommitBody, CommitListBody, SessionBody, VariableListBody, runs};
+use crate::cli::{lists, terminal};
 
 /// Each command's name, argument and description.
 pub const COMMANDS: [(&str, &str, &str); 8] = [

@@ -2,12 +2,12 @@
 
 use serde::Deserialize;
 use serde_json::json;
+use wire::VariableListBody;
 
 use super::ReplLanguage;
 use super::client::Client;
 use super::commands::COMMANDS;
 use crate::cli::session::{parse, path, percent_encode};
-use crate::wire::VariableListBody;
 
 /// Lists the properties of `value` at the path `keys`, without calling getters. Arrays and strings show only their
 /// prototype's properties, because they can have millions of indexes.

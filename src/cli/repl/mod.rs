@@ -23,6 +23,7 @@ use tokio::signal::ctrl_c;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use wire::{ExecutionRequestBody, SessionBody};
 
 use self::client::{Client, Retries, had_no_effect, is_disconnect};
 use self::input::InputReader;
@@ -38,7 +39,6 @@ use super::run_options::RunOptionArgs;
 use super::run_stream::{ACCEPT_EVENTS, RunPrinter, repeat_header};
 use super::server::DEFAULT_URL;
 use crate::server::with_temporary_node;
-use crate::wire::{ExecutionRequestBody, SessionBody};
 
 const LOCAL_SESSION: &str = "local";
 /// Makes the worker store the result in `_`. As part of the code, it also applies when a migration replays the run.

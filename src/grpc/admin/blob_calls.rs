@@ -5,7 +5,7 @@ use cluster::proto::{
     ReclaimReply,
 };
 use service::Services;
-use service::blobs::{self, CENSUS_BLOBS_MAX};
+use stored_data::blobs::{self, CENSUS_BLOBS_MAX};
 use tonic::{Request, Response, Status};
 
 use super::{Reply, convert};

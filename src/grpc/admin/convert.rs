@@ -13,9 +13,9 @@ use cluster::state::Table;
 use common::caller::{Owner, Role};
 use common::util::hex;
 use service::access::{KeyHash, KeyInfo, NewKey};
-use service::blobs::{BlobsStatus, MaintenanceRound, ReclaimResult};
-use service::engines::EngineInfo;
-use service::tasks::TaskId;
+use stored_data::blobs::{BlobsStatus, MaintenanceRound, ReclaimResult};
+use stored_data::engines::EngineInfo;
+use tasks::TaskId;
 use tonic::Status;
 
 /// Converts the cluster-level status. The caller fills in the fields that come from the node's services.

@@ -11,8 +11,8 @@ use common::caller::Owner;
 use common::error_code::CallerError as _;
 use common::util::hex;
 use service::Services;
-use service::engines::{self, SuspensionChange};
 use service::migration::{self, Obstacle, Progress};
+use stored_data::engines::{self, SuspensionChange};
 use supervisor::{EngineId, EngineMetadata};
 use tonic::{Request, Response, Status};
 

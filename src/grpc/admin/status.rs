@@ -23,7 +23,7 @@ pub(super) async fn node_status(services: &Services) -> Reply<NodeStatusReply> {
     reply.executions_running = stats.unfinished.saturating_sub(stats.queued) as u64;
     reply.executions_queued = stats.queued as u64;
     reply.agents_running = services.agents.running_count() as u64;
-    (reply.executions_finished, reply.executions_duration_us) = service::metrics::run_totals();
+    (reply.executions_finished, reply.executions_duration_us) = runs::metrics::run_totals();
     reply.warnings.clone_from(&services.config.tools.warnings);
     reply
         .warnings
@@ -110,7 +110,7 @@ fn add_bucket_health(services: &Services, reply: &mut NodeStatusReply) {
     reply.archive_damage = services
         .archive
         .as_ref()
-        .and_then(service::archive::ArchiveVerifier::damage)
+        .and_then(stored_data::archive::ArchiveVerifier::damage)
         .unwrap_or_default();
     if let Some(bucket) = services.blobs.bucket_health()
         && (bucket.failing.is_some() || services.cluster.bucket_fails())

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use agents::{Agent, AgentList, AgentMessage, AgentStatus, Agents, Budget, NewAgent};
 use common::caller::Caller;
 use rmcp::model::CallToolResult;
 use serde_json::json;
-use service::agents::{Agent, AgentList, AgentMessage, AgentStatus, Agents, Budget, NewAgent};
 
 use super::arguments::Arguments;
 use super::definitions::{Definition, WAIT_MS_MAX, cursor_schema, input, integer_schema, tool};

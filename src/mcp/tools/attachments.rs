@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use rmcp::model::{ContentBlock, Resource};
-use service::files::quoted_path;
-use service::run::ExecutionId;
-use service::sessions::Position;
-use service::workspace::{FileContents, RunAttachments};
+use runs::files::quoted_path;
+use runs::run::ExecutionId;
+use runs::workspace::{FileContents, RunAttachments};
+use sessions::Position;
 
 use crate::mcp::{file_links, resources};
 
@@ -88,7 +88,7 @@ fn file_resources(
 
 /// The warning about files that a run without a session wrote and did not return.
 pub(super) fn discarded_warning(delivered: &RunAttachments) -> Option<String> {
-    service::run::discarded_warning(&delivered.discarded)
+    runs::run::discarded_warning(&delivered.discarded)
 }
 
 /// The returned files that fit in `bytes_max` of structured content. An image is left out, because its base64 would

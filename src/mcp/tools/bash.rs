@@ -1,17 +1,17 @@
 //! The tool bash, which runs a shell script on a session's files.
 
+use agents::code_tool::Features;
 use common::config::CommandsConfig;
 use rmcp::model::CallToolResult;
+use runs::run::{ExecutionRequest, Language, LimitOverrides, RunOptions, ScriptOptions};
 use serde_json::json;
 use service::Services;
-use service::code_tool::Features;
-use service::run::{ExecutionRequest, Language, LimitOverrides, RunOptions, ScriptOptions};
+use wire::{ExecutionBody, ValidationError, target};
 
 use super::arguments::Arguments;
 use super::definitions::{Definition, WAIT_MS_MAX, input, integer_schema, tool};
 use super::{ToolError, run};
 use crate::mcp::console::CallNotifier;
-use crate::wire::{ExecutionBody, ValidationError, target};
 
 pub(super) fn definition(config: &CommandsConfig, features: Features<'_>) -> Definition {
     let has_sessions = features.has_sessions;

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use agents::code_tool::{self, Features};
 use common::config::RunConfig;
 use rmcp::model::{JsonObject, Tool};
+use runs::run::Status;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
-use service::code_tool::{self, Features};
-use service::run::Status;
+use wire::{ExecutionBody, ExecutionListBody, OutputBody};
 
 use super::{sessions, tags, tasks};
 use crate::mcp::guide;
-use crate::wire::{ExecutionBody, ExecutionListBody, OutputBody};
 
 /// Maximum value of `wait_ms`.
 pub(super) const WAIT_MS_MAX: u64 = 120_000;

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use rmcp::model::CallToolResult;
+use runs::executions::Executions;
+use runs::run::{ExecutionList, ListPage, OutputPage, OutputQuery, Status};
 use serde_json::Value;
-use service::executions::Executions;
-use service::run::{ExecutionList, ListPage, OutputPage, OutputQuery, Status};
+use wire::{ExecutionListBody, OutputBody};
 
 use super::arguments::{ArgumentError, Arguments, wrong_type};
 use super::definitions::{
     BYTES_DEFAULT, BYTES_MAX, LINES_DEFAULT, LINES_MAX, LIST_DEFAULT, LIST_MAX, WAIT_MS_MAX,
 };
 use super::{ToolError, reply};
-use crate::wire::{ExecutionListBody, OutputBody};
 
 /// How long execution_cancel waits for the run to stop, so that the reply has its final status.
 const CANCEL_WAIT: Duration = Duration::from_secs(1);

@@ -19,6 +19,7 @@ mod tasks;
 mod template_create;
 mod tool_search;
 
+use ::agents::code_tool::{Features, Permissions, run_js_description, run_python_description};
 pub(super) use annotations::is_read_only;
 use arguments::{Arguments, wrong_type};
 use common::caller::Caller;
@@ -29,15 +30,14 @@ pub(super) use definitions::all;
 use rmcp::ErrorData;
 use rmcp::model::{CallToolResult, JsonObject, Tool};
 pub(super) use run::run_and_follow;
+use runs::run::{Allowlists, ExecutionRequest, Language};
 use serde_json::Value;
 use service::Services;
-use service::code_tool::{Features, Permissions, run_js_description, run_python_description};
-use service::run::{Allowlists, ExecutionRequest, Language};
+use wire::LanguageName;
 
 use super::console::CallNotifier;
 use super::error::ToolError;
 use super::schemas;
-use crate::wire::LanguageName;
 
 /// The tools that this node offers.
 pub(super) struct Tools {

@@ -1,12 +1,12 @@
 //! The definition of run_python. Its calls are handled as those of run_js.
 
+use agents::code_tool::{Features, run_python_description};
 use common::config::RunConfig;
+use runs::run::python_defaults;
 use serde_json::json;
-use service::code_tool::{Features, run_python_description};
-use service::run::python_defaults;
+use wire::ExecutionBody;
 
 use super::definitions::{Definition, input, integer_schema, tool};
-use crate::wire::ExecutionBody;
 
 pub(super) const NAME: &str = "run_python";
 

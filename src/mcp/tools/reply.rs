@@ -2,19 +2,19 @@
 
 use std::borrow::Cow;
 
+use agents::code_tool::truncate::head_and_tail;
+use agents::code_tool::{ERROR_BYTES_MAX, ReplyText};
 use common::util::json_text;
 use rmcp::model::{CallToolResult, ContentBlock};
+use runs::run::{Execution, Status};
+use runs::workspace::{FileContents, RunAttachments};
 use serde::Serialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
-use service::code_tool::truncate::head_and_tail;
-use service::code_tool::{ERROR_BYTES_MAX, ReplyText};
-use service::run::{Execution, Status};
-use service::workspace::{FileContents, RunAttachments};
+use wire::{ChangedFileBody, ExecutionBody};
 
 use super::attachments;
 use crate::mcp::{replies, resources};
-use crate::wire::{ChangedFileBody, ExecutionBody};
 
 /// Maximum size of a result or output in the structured content. Many clients give the model the structured content
 /// instead of the text, so it needs a limit too.
@@ -165,11 +165,11 @@ fn json_of(body: &impl Serialize) -> Value {
 mod tests {
     use std::sync::Arc;
 
+    use agents::code_tool::TEXT_BYTES_MAX;
     use common::error_code::ErrorCode;
+    use runs::run::{ExecutionError, ExecutionId, RequestSummary, StoredReply};
     use serde_json::json;
     use serde_json::value::to_raw_value;
-    use service::code_tool::TEXT_BYTES_MAX;
-    use service::run::{ExecutionError, ExecutionId, RequestSummary, StoredReply};
 
     use super::*;
 

@@ -7,15 +7,15 @@ use common::caller::Caller;
 use common::config::RunConfig;
 use futures::StreamExt;
 use rmcp::model::CallToolResult;
+use runs::executions::Executions;
+use runs::run::{Allowlists, Event, Execution, ExecutionId, ExecutionRequest, Language};
+use runs::workspace::RunFileRequest;
 use serde_json::value::to_raw_value;
-use service::executions::Executions;
-use service::run::{Allowlists, Event, Execution, ExecutionId, ExecutionRequest, Language};
-use service::workspace::RunFileRequest;
+use wire::{UniqueFiles, ValidationError, target, template};
 
 use super::arguments::{ArgumentError, Arguments, wrong_type};
 use super::{ToolError, reply, run_options};
 use crate::mcp::console::CallNotifier;
-use crate::wire::{UniqueFiles, ValidationError, target, template};
 
 /// Runs a request whose timeout is at most `timeout_ms_max`, and streams its output to a client that wants it.
 pub(in crate::mcp) async fn run_and_follow(
@@ -163,10 +163,10 @@ fn language(name: Option<String>) -> Result<Language, ArgumentError> {
 
 #[cfg(test)]
 mod tests {
+    use agents::code_tool::Features;
     use base::names::Name;
     use serde_json::{Value, json};
-    use service::code_tool::Features;
-    use service::sessions::Target;
+    use sessions::Target;
 
     use super::*;
     use crate::mcp::tools::definitions;

@@ -1,12 +1,12 @@
 //! The tool session_diff.
 
+use agents::code_tool::truncate::head_and_tail;
 use rmcp::model::CallToolResult;
-use service::code_tool::truncate::head_and_tail;
-use service::files::{DiffRequest, Files};
+use runs::files::{DiffRequest, Files};
+use wire::SessionDiffBody;
 
 use super::arguments::Arguments;
 use super::{ToolError, reply};
-use crate::wire::SessionDiffBody;
 
 /// Maximum number of files in a reply.
 const FILES_MAX: usize = 200;

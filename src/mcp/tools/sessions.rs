@@ -1,19 +1,19 @@
 //! The session tools: list, inspect, compare, fork, reset, rename and delete sessions.
 
+use agents::code_tool::result_text;
+use agents::code_tool::truncate::one_line;
 use common::caller::Caller;
 use rmcp::model::{CallToolResult, JsonObject};
 use serde_json::{Value, json};
-use service::code_tool::result_text;
-use service::code_tool::truncate::one_line;
-use service::sessions::{Point, Sessions};
+use sessions::{Point, Sessions};
+use wire::{
+    CommitBody, CommitListBody, CreateSessionBody, ResetSessionBody, SessionBody, SessionDiffBody,
+    SessionListBody,
+};
 
 use super::arguments::{ArgumentError, Arguments};
 use super::definitions::{Definition, cursor_schema, input, integer_schema, tool};
 use super::{ToolError, reply};
-use crate::wire::{
-    CommitBody, CommitListBody, CreateSessionBody, ResetSessionBody, SessionBody, SessionDiffBody,
-    SessionListBody,
-};
 
 const LIST_DEFAULT: u64 = 20;
 const LIST_MAX: u64 = 1000;

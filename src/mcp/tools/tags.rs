@@ -5,12 +5,12 @@ use std::sync::Arc;
 use rmcp::model::CallToolResult;
 use serde_json::json;
 use serde_json::value::to_raw_value;
-use service::tags::{Filter, Freshness, Tags};
+use sessions::tags::{Filter, Freshness, Tags};
+use wire::{PutTagBody, TagBody, TagListBody, TagVersionBody, ValidationError};
 
 use super::arguments::Arguments;
 use super::definitions::{Definition, cursor_schema, input, integer_schema, tool};
 use super::{ToolError, reply};
-use crate::wire::{PutTagBody, TagBody, TagListBody, TagVersionBody, ValidationError};
 
 const LIST_DEFAULT: u64 = 20;
 const LIST_MAX: u64 = 1000;

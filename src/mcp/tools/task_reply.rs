@@ -3,16 +3,16 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use agents::code_tool::truncate::head_and_tail;
+use agents::code_tool::{ReplyText, final_report};
 use rmcp::model::{CallToolResult, ContentBlock};
-use service::code_tool::truncate::head_and_tail;
-use service::code_tool::{ReplyText, final_report};
-use service::run::{Execution, RequestSummary};
-use service::sessions::Position;
-use service::tasks::{Task, TaskStatus};
-use service::workspace::RunAttachments;
+use runs::run::{Execution, RequestSummary};
+use runs::workspace::RunAttachments;
+use sessions::Position;
+use tasks::{Task, TaskStatus};
+use wire::TaskBody;
 
 use super::{attachments, reply};
-use crate::wire::TaskBody;
 
 /// Maximum bytes of each long field in the structured content.
 const STRUCTURED_BYTES_MAX: usize = 32 << 10;
@@ -167,9 +167,9 @@ fn task_text(task: &TaskBody) -> String {
 mod tests {
     use std::collections::BTreeMap;
 
-    use service::code_tool::TEXT_BYTES_MAX;
-    use service::run::{ExecutionId, Status, StoredReply};
-    use service::tasks::TaskId;
+    use agents::code_tool::TEXT_BYTES_MAX;
+    use runs::run::{ExecutionId, Status, StoredReply};
+    use tasks::TaskId;
 
     use super::*;
 
@@ -182,12 +182,12 @@ mod tests {
             called_out: false,
             status: TaskStatus::Succeeded,
             code: Some("1".to_owned()),
-            language: service::run::Language::Auto,
+            language: runs::run::Language::Auto,
             summary: "1".to_owned(),
             failed_attempts: Vec::new(),
             runs: Vec::new(),
             is_kept: true,
-            progress: service::tasks::Progress::default(),
+            progress: tasks::Progress::default(),
             session: None,
             belongs_to: common::caller::Owner::default(),
             run_at_ms: 1,

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use agents::code_tool::Features;
 use common::config::RunConfig;
 use rmcp::model::CallToolResult;
 use serde_json::{Value, json};
-use service::code_tool::Features;
-use service::tasks::{Signal, TaskFilter, TaskStatus, Tasks};
+use tasks::{Signal, TaskFilter, TaskStatus, Tasks};
+use wire::{NewTaskBody, TaskBody, TaskListBody};
 
 use super::arguments::{Arguments, wrong_type};
 use super::definitions::{
@@ -15,7 +16,6 @@ use super::definitions::{
     wait_ms_schema,
 };
 use super::{ToolError, reply, run, task_reply};
-use crate::wire::{NewTaskBody, TaskBody, TaskListBody};
 
 const LIST_DEFAULT: u64 = 20;
 const LIST_MAX: u64 = 100;

@@ -1,10 +1,9 @@
 //! The tool template_create, which saves a session's state as a template.
 
 use rmcp::model::CallToolResult;
+use runs::templates::{Error, Template, TemplateOptions, TemplateSource};
 use serde_json::json;
 use service::Services;
-use service::sessions;
-use service::templates::{Error, Template, TemplateOptions, TemplateSource};
 
 use super::arguments::{ArgumentError, Arguments};
 use super::definitions::{Definition, input, tool};

@@ -1,8 +1,8 @@
 //! The tool tools_search, which finds the tools of other MCP servers that code can call.
 
 use rmcp::model::CallToolResult;
+use runs::tools::{SEARCH_LIMIT_DEFAULT, SEARCH_LIMIT_MAX, ToolMatches, Tools};
 use serde_json::json;
-use service::tools::{SEARCH_LIMIT_DEFAULT, SEARCH_LIMIT_MAX, ToolMatches, Tools};
 
 use super::arguments::Arguments;
 use super::definitions::{Definition, input, integer_schema, tool};

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use base::erased;
 use futures::StreamExt;
-use service::client_calls::ClientCall;
+use runs::client_calls::ClientCall;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -82,7 +82,7 @@ pub(super) async fn survive_disconnect(
 mod tests {
     use axum::body::Bytes;
     use futures::FutureExt;
-    use service::client_calls::ClientCalls;
+    use runs::client_calls::ClientCalls;
 
     use super::*;
 

@@ -9,8 +9,7 @@ use common::util::{json_text, text};
 use rmcp::model::{ErrorData, JsonRpcError, RequestId};
 use serde::Deserialize;
 use serde_json::error::Category;
-
-use crate::wire::{JsonKind, LARGE_BODY_HINT, check_names};
+use wire::{JsonKind, LARGE_BODY_HINT, check_names};
 
 /// The two fields of a JSON-RPC message that a transport needs.
 ///

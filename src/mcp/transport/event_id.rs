@@ -5,7 +5,7 @@ use std::fmt;
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use rmcp::model::RequestId;
-use service::client_calls::Locator;
+use runs::client_calls::Locator;
 
 use super::http::key;
 

@@ -7,9 +7,9 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use rmcp::model::{ElicitationCapability, ErrorData, InputRequest, RequestId};
+use runs::client_calls::{CallOwner, ClientCalls, Locator};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
-use service::client_calls::{CallOwner, ClientCalls, Locator};
 use tokio::sync::mpsc;
 
 use super::envelope::error_reply;

@@ -15,8 +15,8 @@ use rmcp::ServerHandler;
 use rmcp::model::{ErrorData, RequestId};
 use rmcp::transport::streamable_http_server::session::never::NeverSessionManager;
 use rmcp::transport::streamable_http_server::{StreamableHttpServerConfig, StreamableHttpService};
+use runs::client_calls::call_owner;
 use service::access::OnExpiry;
-use service::client_calls::call_owner;
 use tokio::sync::mpsc;
 use tower::ServiceExt;
 

@@ -22,7 +22,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use service::client_calls::ClientCalls;
+use runs::client_calls::ClientCalls;
 use tokio_util::sync::CancellationToken;
 
 pub(super) use self::envelope::{Envelope, cancelled_id, error_reply};

@@ -12,7 +12,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use futures::stream::{self, BoxStream, StreamExt as _};
 use rmcp::model::RequestId;
-use service::client_calls::{CallMessages, CallOwner, ClientCalls, StreamWriter};
+use runs::client_calls::{CallMessages, CallOwner, ClientCalls, StreamWriter};
 use sse_stream::SseStream;
 use tokio::sync::mpsc;
 use tokio::time::timeout;

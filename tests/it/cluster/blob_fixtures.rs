@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
-use service::blobs::{Pack, PackEncoding};
+use stored_data::blobs::{Pack, PackEncoding};
 
 use super::fleet::Fleet;
 use crate::sessions::exec_with_retries;

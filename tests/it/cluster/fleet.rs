@@ -7,10 +7,10 @@ use std::time::Duration;
 use cluster::proto::admin_client::AdminClient;
 use cluster::proto::{NodeStatusReply, NodeStatusRequest};
 use futures::future::join_all;
-use mcp_v8::wire::diagnosis::ClusterReport;
 use reqwest::{Client, Response, StatusCode};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
+use wire::diagnosis::ClusterReport;
 
 use super::wire::NodeProxies;
 use crate::support::{PATIENCE, ProcessOutput, print_log, program, reserve_port, run, wait_until};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use service::blobs::{Pack, PackEncoding};
+use stored_data::blobs::{Pack, PackEncoding};
 
 use super::fleet::Fleet;
 use super::wire::{Block, Link, NodeProxies};

@@ -96,7 +96,7 @@ fn id_of(execution: &Value) -> &str {
 
 fn node_of(execution: &Value) -> u64 {
     id_of(execution)
-        .parse::<service::run::ExecutionId>()
+        .parse::<runs::run::ExecutionId>()
         .expect("a valid id")
         .node
 }

@@ -2,14 +2,14 @@
 
 use std::process::Command;
 
+use agents::projects::Refs;
 use cluster::proto::session_file_record::Record;
 use cluster::proto::{HostList, SessionFileCommit, SessionFileRestrictions};
 use mcp_v8_fuzz::targets::host_calls::{blocking_call, call};
 use mcp_v8_fuzz::targets::{Frames, encode_frames, file_entry, host_calls, imports, worker_frames};
 use prost::Message as _;
+use runs::workspace::FileLookup;
 use serde_json::json;
-use service::projects::Refs;
-use service::workspace::FileLookup;
 use worker_protocol::from_worker::Frame;
 use worker_protocol::{Done, Operation, RunAttachments, Topic};
 

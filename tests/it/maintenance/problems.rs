@@ -120,7 +120,7 @@ async fn the_first_backup_is_pending_until_it_is_written() {
     let mut fleet = single_node();
     let directory = fleet.path("backups");
     let other_writer =
-        service::backup::Repository::open(directory.as_ref()).expect("lock the directory");
+        stored_data::backup::Repository::open(directory.as_ref()).expect("lock the directory");
     fleet.add_flags(&["--backup-dir", &directory, "--backup-incremental"]);
     fleet.start_all().await;
     wait_for_problem(&fleet, "backup_pending").await;

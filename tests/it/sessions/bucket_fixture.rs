@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use rustix::process::Signal;
 use serde_json::Value;
-use service::blobs::{Pack, PackEncoding};
+use stored_data::blobs::{Pack, PackEncoding};
 use tempfile::TempDir;
 use tokio::process::Command;
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
-use service::blobs::{Pack, PackEncoding};
+use stored_data::blobs::{Pack, PackEncoding};
 
 use super::bucket::{node, s3};
 use super::engines::admin;

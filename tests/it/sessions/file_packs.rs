@@ -6,8 +6,8 @@ use std::path::Path;
 use reqwest::{Method, StatusCode};
 use rustix::process::Signal;
 use serde_json::json;
-use service::blobs::Pack;
 use sha2::{Digest as _, Sha256};
+use stored_data::blobs::Pack;
 
 use super::file_routes::{put, send, status_and_error_code};
 use super::garbage::blobs;

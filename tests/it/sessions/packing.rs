@@ -49,7 +49,7 @@ fn packs_with(directory: &Path, text: &str) -> Vec<PathBuf> {
     let paths = names.map(|name| directory.join("blobs").join(&name[..2]).join(&name));
     let matches = |path: &PathBuf| {
         let bytes = std::fs::read(path).unwrap_or_default();
-        service::history_packs::decode(&bytes)
+        stored_data::history_packs::decode(&bytes)
             .is_some_and(|pack| pack.commits.iter().any(|commit| commit.code.contains(text)))
     };
     paths.filter(matches).collect()

@@ -9,9 +9,9 @@ use cluster::proto::{DeleteKey, KeyRecord, KeyRole, PutKey, Reason, Refused};
 use common::audit::AuditNote;
 use common::caller::{Caller, Identity, Owner, Principal, Role};
 use common::util::clock::rfc3339;
+use stored_data::proposal::Proposal;
 
 use super::KeyHash;
-use crate::proposal::Proposal;
 
 /// Creates, lists and revokes API keys. Cheap to clone.
 #[derive(Clone)]

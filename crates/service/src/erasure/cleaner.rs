@@ -12,13 +12,13 @@ use cluster::proto::{
 };
 use common::util::backoff::Backoff;
 use common::util::error_chain::error_chain;
+use stored_data::archive::{self, Archive, ArchiveEraser, EarlierArchives};
+use stored_data::blobs::{self, BlobErasureError, Blobs};
+use stored_data::history_packs::{self, PackWriter, Packer};
+use stored_data::proposal::Proposal;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::archive::{self, Archive, ArchiveEraser, EarlierArchives};
-use crate::blobs::{self, BlobErasureError, Blobs};
 use crate::cache_eraser::{self, CacheEraser};
-use crate::history_packs::{self, PackWriter, Packer};
-use crate::proposal::Proposal;
 
 /// Time limit for the waits of one attempt, such as for a snapshot or a backup.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3600);

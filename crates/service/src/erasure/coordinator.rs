@@ -8,10 +8,10 @@ use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{AdvanceErasure, ErasurePhase, ErasureRecord, RetainedHeaps};
+use stored_data::proposal::Proposal;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Error;
-use crate::proposal::Proposal;
 
 /// Time limit for one command.
 const STEP_TIMEOUT: Duration = Duration::from_secs(20);

@@ -10,11 +10,11 @@ use cluster::proto::{
 };
 use cluster::state::ERASURES;
 use common::caller::{Caller, Owner};
+use stored_data::proposal::Proposal;
+use tasks::TaskId;
 
 use super::Error;
 use crate::id_prefix::{self, IdKind};
-use crate::proposal::Proposal;
-use crate::tasks::TaskId;
 
 /// The erasure service.
 pub struct Erasures {

@@ -1,6 +1,7 @@
 //! The reasons why a migration does not start, or leaves a session in its engine.
 
-use crate::{engines, files, run, sessions, tasks};
+use runs::{files, run};
+use stored_data::engines;
 
 /// Why no session of an engine can be migrated.
 #[derive(Debug, thiserror::Error)]

@@ -24,17 +24,17 @@ use cluster::proto::{RecordMigrationObstacle, SessionRecord};
 use cluster::state::{MIGRATION_OBSTACLES, PAGE_ROWS_MAX};
 use common::caller::{Caller, Identity, Owner, Role};
 use common::util::hex;
+use runs::executions::Executions;
+use runs::files::Files;
+use sessions::{HeapId, SessionId};
+use stored_data::engines::{self, Engines};
+use stored_data::proposal::Proposal;
+use tasks::Tasks;
 
 pub use self::error::{Error, Obstacle};
 use self::replay::Replayer;
 pub use self::replay::volatile_expression;
 pub use self::response::RunResponse;
-use crate::engines::{self, Engines};
-use crate::executions::Executions;
-use crate::files::Files;
-use crate::proposal::Proposal;
-use crate::sessions::{self, HeapId, SessionId};
-use crate::tasks::Tasks;
 
 /// Maximum number of rounds in which a replay catches up with runs that arrived meanwhile.
 const ROUNDS_MAX: usize = 16;

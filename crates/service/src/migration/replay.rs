@@ -13,13 +13,13 @@ use cluster::proto::command::Kind;
 use cluster::state::PURGED_MAX;
 use common::caller::{Caller, Principal};
 use common::error_code::CallerError as _;
+use runs::executions::Executions;
+use runs::files::{self, DiffRequest, Files};
+use runs::run::{self, Execution, ExecutionRequest, Language, StoredReply};
+use sessions::{HeapId, SessionId, Target, language_of};
+use stored_data::proposal::Proposal;
 
 use super::{Obstacle, RunResponse};
-use crate::executions::Executions;
-use crate::files::{self, DiffRequest, Files};
-use crate::proposal::Proposal;
-use crate::run::{self, Execution, ExecutionRequest, Language, StoredReply};
-use crate::sessions::{HeapId, SessionId, Target, language_of};
 
 /// A replay has no side effects, so it is repeated if a busy or leaderless node refuses it.
 const ATTEMPTS_MAX: u32 = 4;

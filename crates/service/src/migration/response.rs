@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use runs::run::{Status, StoredReply};
 use serde::Serialize;
 
 use super::wording;
-use crate::run::{Status, StoredReply};
 
 /// The parts of a run's response that a replay must reproduce. Values that differ on every run are excluded.
 #[derive(Debug, Serialize)]

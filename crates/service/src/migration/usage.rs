@@ -9,10 +9,9 @@ use cluster::proto::{
 };
 use cluster::state::{PAGE_ROWS_MAX, StateReader};
 use common::caller::Owner;
+use runs::templates::is_python_template;
 
 use super::{Error, Migrator, Obstacle};
-use crate::sessions;
-use crate::templates::is_python_template;
 
 /// Maximum number of dependents of each kind that a reply names.
 const LISTED_MAX: usize = 100;

@@ -7,12 +7,12 @@ use std::sync::{Arc, LazyLock};
 
 use egress::{CallContext, Operations, StoredJournal};
 use prost::Message as _;
+use runs::client_tools::ClientTools;
+use runs::run::fuzzing::{CommandReplayer, signal_request};
+use runs::tools::fuzzing::tool_calls;
+use runs::workspace::RunFileRequest;
 use serde_json::Value;
-use service::blobs::{Pack, PackEncoding};
-use service::client_tools::ClientTools;
-use service::run::fuzzing::{CommandReplayer, signal_request};
-use service::tools::fuzzing::tool_calls;
-use service::workspace::RunFileRequest;
+use stored_data::blobs::{Pack, PackEncoding};
 use supervisor::CallMessage;
 use tokio::sync::mpsc;
 use worker_protocol::from_worker::Frame;

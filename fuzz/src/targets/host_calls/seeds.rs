@@ -3,10 +3,10 @@
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use egress::CallJournal;
 use egress::secrets::placeholder;
+use runs::client_tools::ClientTools;
 use serde_json::{Value, json};
-use service::blobs::{Pack, PackEncoding};
-use service::client_tools::ClientTools;
 use storage::BlobId;
+use stored_data::blobs::{Pack, PackEncoding};
 use worker_protocol::from_worker::Frame;
 use worker_protocol::{BlockingCall, BodyChunk, Call, ChunkRequest, Close, Operation, Topic};
 

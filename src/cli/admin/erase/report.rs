@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::wire::rfc3339;
 use cluster::proto::{ErasureKind, ErasurePhase, ErasureStatus};
 use common::caller::Owner;
 use serde::Serialize;
+use wire::rfc3339;
 
 use crate::cli::admin::columns;
 

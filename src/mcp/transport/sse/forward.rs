@@ -12,7 +12,7 @@ use axum::http::{Request, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cluster::proto::SseMessage;
 use rmcp::model::ErrorData;
-use service::client_calls::{ClientCalls, Locator, SseReceipt, SseReceiver};
+use runs::client_calls::{ClientCalls, Locator, SseReceipt, SseReceiver};
 use tower::ServiceExt as _;
 
 use crate::mcp::transport::TransportOptions;

@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     fn new_id() -> String {
-        service::client_calls::ClientCalls::default()
+        runs::client_calls::ClientCalls::default()
             .new_locator()
             .to_string()
     }
@@ -119,7 +119,7 @@ mod tests {
                 .is_some()
         );
         let id = open.id().to_owned();
-        assert!(service::client_calls::Locator::parse(&id).is_some());
+        assert!(runs::client_calls::Locator::parse(&id).is_some());
         let sender = sessions.get(&id).unwrap().messages;
         assert_eq!(sender.max_capacity(), INCOMING_MESSAGES_MAX);
         assert!(!sender.is_closed());

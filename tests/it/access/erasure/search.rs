@@ -159,7 +159,7 @@ fn search(bytes: &[u8], nesting: u32, found: &mut Canaries) {
         return;
     }
     // Tokens can split a string.
-    for commit in service::history_packs::decode(bytes)
+    for commit in stored_data::history_packs::decode(bytes)
         .unwrap_or_default()
         .commits
     {

@@ -20,7 +20,7 @@ const NAME = /^[A-Za-z_]\w*$/;
 const NAMED_PROCESSES_MAX = 5;
 
 /**
- * `ScriptOptions` in `crates/service/src/run/commands/options.rs`.
+ * `ScriptOptions` in `crates/runs/src/run/commands/options.rs`.
  * @typedef {{ env: Record<string, string>, cwd: string | null, separate_output: boolean }} ScriptOptions
  */
 

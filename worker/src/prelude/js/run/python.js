@@ -1,5 +1,5 @@
 // Loads the Python interpreter on demand, and converts its replies for Rust (`../../python.rs`). The interpreter and
-// its glue code come from the node; `crates/service/src/python/glue/host.d.ts` defines their interface.
+// its glue code come from the node; `crates/python/src/glue/host.d.ts` defines their interface.
 
 const { RangeError, ReflectApply, define, globalThis, list } = internal.primordials;
 const { RUN, cancelProgram, importModule, pauseHooks } = internal;

@@ -1,0 +1,261 @@
+//! The background task that obtains the distribution and maintains this node's Python template.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use base::erased::{self, boxed};
+use cluster::node::Cluster;
+use cluster::proto::TemplateRecord;
+use cluster::state::PYTHON;
+use common::config::NetConfig;
+use common::util::backoff::Backoff;
+use egress::Egress;
+use runs::packages::Downloader;
+use runs::readiness::Readiness;
+use runs::run::Runs;
+use runs::templates::Templates;
+use sessions::{PythonTemplate, Sessions, python_claims as claims};
+use stored_data::blobs::Blobs;
+use supervisor::EngineId;
+use tokio::time::{sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::distribution::Distribution;
+use super::error::SetupError as Error;
+use super::provider::Provider;
+use super::sources::Sources;
+use super::supply::Supply;
+use super::template::{TemplateStore, template_name};
+
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
+const QUIET_RETRY_DELAY_MAX: Duration = Duration::from_secs(4);
+const QUEUE_POLL_PERIOD: Duration = Duration::from_millis(250);
+/// How long a node waits for other builders before it builds anyway.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(480);
+const CLEANUP_PERIOD: Duration = Duration::from_secs(60);
+
+/// Sets up Python for the runs of one process.
+pub struct PythonSetup {
+    /// The requirements that the template is built from.
+    packages: Vec<String>,
+    sources: Arc<Sources>,
+    provider: Provider,
+}
+
+impl PythonSetup {
+    /// Returns `None` if Python is off. Otherwise, runs wait for the interpreter until a `start` method supplies it.
+    pub fn new(runs: &Runs, net: &NetConfig, egress: &Egress) -> Option<Self> {
+        let config = runs.config().python.clone()?;
+        let packages = config.packages.preloaded_entries();
+        let downloader = Downloader::new(&config.downloads, net, egress);
+        let sources = Arc::new(Sources::new(
+            config,
+            downloader,
+            runs.workspaces().spool().clone(),
+        ));
+        let provider = Provider::new(Arc::clone(&sources));
+        runs.workspaces().enable_python(provider.clone());
+        Some(Self {
+            packages,
+            sources,
+            provider,
+        })
+    }
+
+    /// Tells the cluster that this node no longer has Python, if it once had. Dropping the handle stops the task.
+    pub fn withdraw(ready: Readiness, cluster: Cluster) -> AbortOnDropHandle<()> {
+        AbortOnDropHandle::new(erased::spawn(async move {
+            ready.ok().await;
+            while let Err(error) = claims::withdraw(&cluster).await {
+                tracing::debug!(%error, "cannot withdraw the claim to a Python template");
+                sleep(QUIET_RETRY_DELAY_MAX).await;
+            }
+        }))
+    }
+
+    /// Obtains the distribution for a process without a node, in one attempt.
+    ///
+    /// # Errors
+    /// A file is unavailable or fails its check, or the packages cannot be resolved.
+    pub async fn start_standalone(self) -> Result<(), Error> {
+        self.publish(Vec::new()).await
+    }
+
+    /// Obtains the distribution for a node without sessions, and keeps it in memory. Dropping the handle stops the task.
+    pub fn start_stateless(self) -> AbortOnDropHandle<()> {
+        AbortOnDropHandle::new(erased::spawn(async move {
+            let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
+            while let Err(error) = self.publish(Vec::new()).await {
+                self.back_off(error, &mut backoff).await;
+            }
+            tracing::warn!(
+                "Python is ready, but a --stateless node has no template, so every run loads the interpreter"
+            );
+        }))
+    }
+
+    /// Builds the template unless it exists, and again whenever it is deleted. Dropping the handle stops the task.
+    pub fn start(
+        self,
+        ready: Readiness,
+        cluster: Cluster,
+        blobs: Blobs,
+        sessions: Sessions,
+        templates: Templates,
+    ) -> AbortOnDropHandle<()> {
+        self.sources.attach(cluster.clone(), blobs);
+        let store = TemplateStore {
+            cluster,
+            sessions,
+            templates,
+        };
+        AbortOnDropHandle::new(erased::spawn(async move {
+            let mut previous = None;
+            loop {
+                let record = self.establish(&store, &ready, previous).await;
+                store
+                    .sessions
+                    .set_python_template(PythonTemplate::Named(record.name.clone()));
+                tracing::info!(template = record.name, packages = ?self.packages, "Python is ready");
+                clean_up_until_changed(&store, &record).await;
+                previous = Some(record);
+            }
+        }))
+    }
+
+    /// Retries until the template exists.
+    #[boxed]
+    async fn establish(
+        &self,
+        store: &TemplateStore,
+        ready: &Readiness,
+        previous: Option<TemplateRecord>,
+    ) -> TemplateRecord {
+        let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
+        loop {
+            ready.ok().await;
+            match self.attempt(store, previous.clone()).await {
+                Ok(record) => return record,
+                // An election should not fail the requests that are waiting.
+                Err(Error::Cluster(error)) if backoff.nominal_delay() <= QUIET_RETRY_DELAY_MAX => {
+                    tracing::info!(%error, "retrying the Python set-up");
+                    backoff.sleep().await;
+                }
+                Err(error) => {
+                    store
+                        .sessions
+                        .set_python_template(PythonTemplate::Failed(error.to_string().into()));
+                    tokio::select! {
+                        biased;
+                        () = self.back_off(error, &mut backoff) => {}
+                        // Another node has succeeded, so this one may no longer need the sources.
+                        () = store.next_build() => {}
+                    }
+                }
+            }
+        }
+    }
+
+    #[boxed]
+    async fn attempt(
+        &self,
+        store: &TemplateStore,
+        previous: Option<TemplateRecord>,
+    ) -> Result<TemplateRecord, Error> {
+        let engine = store.sessions.current_engine().await?;
+        let name = template_name(engine, &self.packages);
+        let built = self.build_if_missing(store, &name, engine, previous).await;
+        // A node that has failed leaves the queue too, because another node may be able to reach the sources.
+        claims::announce(&store.cluster, &name, false).await?;
+        // A failure does not matter if another node has built the template meanwhile.
+        let Some(record) = store.usable(&name, engine)? else {
+            built?;
+            return Err(sessions::Error::TemplateNotFound { name }.into());
+        };
+        let distribution = store.distribution(&record).await?;
+        let distribution = distribution.ok_or(Error::Replaced { name })?;
+        self.provider.publish(Supply::of_template(distribution));
+        Ok(record)
+    }
+
+    #[boxed]
+    async fn build_if_missing(
+        &self,
+        store: &TemplateStore,
+        name: &str,
+        engine: EngineId,
+        previous: Option<TemplateRecord>,
+    ) -> Result<(), Error> {
+        if store.usable(name, engine)?.is_some() {
+            return Ok(());
+        }
+        wait_for_upgrades(store).await;
+        claims::announce(&store.cluster, name, true).await?;
+        let queued = Instant::now();
+        let mut awaited = None;
+        loop {
+            // A builder writes its template before it leaves the queue, so the template must be read last.
+            let builder = claims::other_builder(&store.cluster).await?;
+            if store.usable(name, engine)?.is_some() {
+                return Ok(());
+            }
+            if builder.is_none() || queued.elapsed() > QUEUE_TIMEOUT {
+                break;
+            }
+            if builder != awaited {
+                tracing::info!(builder, "waiting for another node to set up Python");
+                awaited = builder;
+            }
+            sleep(QUEUE_POLL_PERIOD).await;
+        }
+        self.publish(store.distributions(previous).await).await?;
+        store.sessions.set_python_template(PythonTemplate::Building);
+        tracing::info!(template = name, "building the Python template");
+        store.build(name, &self.packages).await
+    }
+
+    async fn publish(&self, templates: Vec<Distribution>) -> Result<(), Error> {
+        self.provider
+            .publish(Supply::assemble(&self.sources, templates).await?);
+        Ok(())
+    }
+
+    async fn back_off(&self, error: Error, backoff: &mut Backoff) {
+        let delay = backoff.next_delay();
+        tracing::warn!(%error, retry_secs = delay.as_secs_f64().ceil() as u64, "cannot set up Python");
+        self.provider.fail(error.to_string().into());
+        sleep(delay).await;
+    }
+}
+
+/// Waits until every member supports Python, so that the build starts as soon as a rolling upgrade ends.
+async fn wait_for_upgrades(store: &TemplateStore) {
+    let state = store.cluster.state();
+    let Some(node) = state.member_below(PYTHON) else {
+        return;
+    };
+    tracing::info!(
+        member = node,
+        "waiting for an upgrade before setting up Python"
+    );
+    while state.member_below(PYTHON).is_some() {
+        sleep(QUEUE_POLL_PERIOD).await;
+    }
+}
+
+async fn clean_up_until_changed(store: &TemplateStore, record: &TemplateRecord) {
+    let mut changes = store.cluster.state().watch_templates();
+    while store
+        .record(&record.name)
+        .is_some_and(|current| current.version == record.version)
+    {
+        // Nodes race to delete the same template, and the next round repeats whatever failed.
+        if let Err(error) = store.delete_unclaimed().await {
+            tracing::debug!(%error, "cannot delete outdated Python templates");
+        }
+        if let Ok(Err(_closed)) = timeout(CLEANUP_PERIOD, changes.changed()).await {
+            std::future::pending::<()>().await;
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! A node's distribution: assembles it from the operator's list, and extends it with the packages that code requests.
+
+use std::collections::BTreeMap;
+
+use base::erased::{boxed, spawn_blocking};
+use common::caller::Caller;
+use common::config::{PYODIDE_VERSION, PythonRequirement, python_package_name};
+use runs::workspace::Workspace;
+use serde::Deserialize;
+use tokio::sync::OnceCell;
+
+use super::demands::{Demand, DemandKind};
+use super::distribution::{Archive, Distribution, UnstoredPacks, Wheel};
+use super::error::Error;
+use super::lock_file::{LOCK_FILE, LockFile};
+use super::resolver::{Resolver, SessionConstraints};
+use super::sources::Sources;
+use super::{glue_files, runtime};
+
+/// The time zone database behind `zoneinfo`. It need not be listed.
+pub const TIME_ZONE_PACKAGE: &str = "tzdata";
+
+/// A distribution that runs can load.
+pub struct Supply {
+    pub distribution: Distribution,
+    unstored: UnstoredPacks,
+    /// A stored distribution's lock file is read on first use.
+    lock: OnceCell<LockFile>,
+}
+
+/// What code wants to install.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Wanted {
+    Requirements(Vec<String>),
+    /// The package that has this top-level module.
+    Module(String),
+}
+
+impl Supply {
+    pub fn of_template(distribution: Distribution) -> Self {
+        Self {
+            distribution,
+            unstored: UnstoredPacks::new(),
+            lock: OnceCell::new(),
+        }
+    }
+
+    /// Obtains Pyodide and the preloaded packages, and prefers the files of `templates` to downloads.
+    #[boxed]
+    pub async fn assemble(
+        sources: &Sources,
+        mut templates: Vec<Distribution>,
+    ) -> Result<Self, Error> {
+        templates.retain(|distribution| distribution.pyodide == PYODIDE_VERSION);
+        let files =
+            runtime::files(sources, templates.first().map(|newest| &newest.runtime)).await?;
+        let lock = LockFile::parse(&files[LOCK_FILE])?;
+        let mut listed = sources.config.packages.preloaded.clone();
+        listed.sort_by(|one, other| one.name.cmp(&other.name));
+        let mut roots = requested(listed);
+        roots.push(Demand::root(
+            PythonRequirement::any_version(TIME_ZONE_PACKAGE),
+            DemandKind::Optional,
+        ));
+        let stored: Vec<_> = templates
+            .into_iter()
+            .flat_map(|distribution| distribution.wheels)
+            .collect();
+        let resolver = Resolver {
+            sources,
+            owner: &Caller::anonymous_admin().owner,
+            lock: &lock,
+            stored: &stored,
+            session: None,
+        };
+        let choices = resolver.resolve(&roots).await?;
+        let (runtime, runtime_packs) =
+            spawn_blocking(|| Archive::pack(format!("python+pyodide@{PYODIDE_VERSION}"), files))
+                .await?;
+        let (glue, glue_packs) =
+            spawn_blocking(|| Archive::pack(glue_files::id(), glue_files::files())).await?;
+        let wheel_packs = choices
+            .iter()
+            .flat_map(|choice| choice.file.files.packs.clone());
+        let packs = wheel_packs.chain(runtime_packs).chain(glue_packs);
+        Ok(Self {
+            unstored: packs.map(|pack| (pack.id, pack)).collect(),
+            distribution: Distribution {
+                pyodide: PYODIDE_VERSION.to_owned(),
+                runtime,
+                glue,
+                wheels: choices.into_iter().map(|choice| choice.wheel).collect(),
+            },
+            lock: lock.into(),
+        })
+    }
+
+    /// Makes an archive of the distribution readable by a run, and part of its commit.
+    pub fn grant(&self, archive: &Archive, workspace: &Workspace) {
+        for (id, _) in &archive.packs {
+            match self.unstored.get(id) {
+                Some(pack) => workspace.supply_pack(pack.clone()),
+                None => workspace.refer_to_pack(*id),
+            }
+        }
+    }
+
+    /// Obtains the wheels that a heap with the `installed` versions lacks, and gives them to its run.
+    #[boxed]
+    pub async fn extend(
+        &self,
+        sources: &Sources,
+        wanted: &Wanted,
+        installed: &BTreeMap<String, String>,
+        workspace: &Workspace,
+    ) -> Result<Vec<Wheel>, Error> {
+        let lock = self
+            .lock
+            .get_or_try_init(|| self.read_lock(sources))
+            .await?;
+        let stored = &self.distribution.wheels;
+        let listed = stored.iter().map(|wheel| wheel.name.clone());
+        let implied = lock.with_dependencies(
+            listed
+                .chain(sources.config.packages.on_demand_entries())
+                .collect(),
+        );
+        let resolver = Resolver {
+            sources,
+            owner: &workspace.owner,
+            lock,
+            stored,
+            session: Some(SessionConstraints {
+                installed,
+                implied: &implied,
+            }),
+        };
+        let roots = requested(wanted.requirements(lock)?);
+        let choices = resolver.resolve(&roots).await?;
+        if let Wanted::Module(module) = wanted
+            && !choices
+                .iter()
+                .any(|choice| choice.file.metadata.imports.contains(module))
+        {
+            return Err(Error::NoModule {
+                name: roots[0].requirement.name.clone(),
+                module: module.clone(),
+            });
+        }
+        for choice in &choices {
+            sources.share(&choice.file);
+            for pack in &choice.file.files.packs {
+                workspace.supply_pack(pack.clone());
+            }
+        }
+        Ok(choices.into_iter().map(|choice| choice.wheel).collect())
+    }
+
+    async fn read_lock(&self, sources: &Sources) -> Result<LockFile, Error> {
+        let files = runtime::files(sources, Some(&self.distribution.runtime)).await?;
+        LockFile::parse(&files[LOCK_FILE])
+    }
+}
+
+impl Wanted {
+    fn requirements(&self, lock: &LockFile) -> Result<Vec<PythonRequirement>, Error> {
+        let invalid = |text: &String| Error::Requirement {
+            origin: "the request".to_owned(),
+            text: text.clone(),
+        };
+        match self {
+            Self::Requirements(lines) => lines
+                .iter()
+                .map(|line| PythonRequirement::parse(line).ok_or_else(|| invalid(line)))
+                .collect(),
+            Self::Module(module) => {
+                let name = python_package_name(lock.provider_of(module).unwrap_or(module));
+                let name = name.ok_or_else(|| Error::Denied {
+                    name: module.clone(),
+                })?;
+                Ok(vec![PythonRequirement::any_version(&name)])
+            }
+        }
+    }
+}
+
+fn requested(requirements: Vec<PythonRequirement>) -> Vec<Demand> {
+    let demand = |requirement| Demand::root(requirement, DemandKind::Requested);
+    requirements.into_iter().map(demand).collect()
+}

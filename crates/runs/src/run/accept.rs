@@ -1,0 +1,295 @@
+//! Validates, admits and starts executions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::erased::{self, boxed};
+use common::caller::RequestId;
+use common::fair_semaphore::FairPermit;
+use sessions::{SessionLock, StatefulRun, Target};
+use stored_data::quotas::MeteredRun;
+use supervisor::{RunAction, RunRequest};
+use tokio::time::Instant;
+use tracing::{Instrument as _, field};
+
+use super::admission::{Admitted, ExpectedRun};
+use super::context::RunContext;
+use super::drive::{ExecutionFuture, FinishGuard, drive_inline, run_stateless};
+use super::key::Digest;
+use super::marker::MarkerWriter;
+use super::python::json_for_code;
+use super::record::{ExecutionRecord, Retention};
+use super::registry::Inserted;
+use super::stateful::run_stateful;
+use super::{
+    Error, Execution, ExecutionId, ExecutionRequest, RequestSummary, RoutingState, RunInputs, Runs,
+    TemplateStart, key,
+};
+use crate::workspace::Workspace;
+
+/// What an execution waits for first.
+enum FirstWait {
+    /// A run slot.
+    Slot(Admitted),
+    /// The lock of its session or heap. The execution holds no run slot while it waits.
+    SessionLock(SessionLock, Option<ExpectedRun>),
+}
+
+/// What an admitted execution holds.
+struct Reservation {
+    meter: Arc<MeteredRun>,
+    request_bytes: FairPermit,
+    first_wait: FirstWait,
+}
+
+impl Runs {
+    /// Starts an execution and returns its state after at most `wait`, or its final state if `wait` is `None`. `lock`
+    /// is the queue position for the session lock, if the execution runs in a session or heap.
+    ///
+    /// With a `wait`, the execution continues even if the caller goes away. Without one, dropping the future cancels
+    /// it, unless the request has an idempotency key, because a retry may then still ask for the reply.
+    ///
+    /// # Errors
+    /// Fails if the request is invalid or is not admitted. Without a `wait`, it also fails if the code did not run or
+    /// the run was not committed.
+    #[boxed]
+    pub async fn run(
+        &self,
+        request: ExecutionRequest,
+        lock: Option<SessionLock>,
+        wait: Option<Duration>,
+    ) -> Result<Execution, Error> {
+        self.run_from(None, request, RoutingState::default(), lock, None, wait)
+            .await
+    }
+
+    /// Like [`Self::run`]. Without a `lock`, the run starts from `template`. `expected` is dropped at admission.
+    pub(crate) async fn run_from(
+        &self,
+        template: Option<TemplateStart>,
+        request: ExecutionRequest,
+        routing: RoutingState,
+        lock: Option<SessionLock>,
+        expected: Option<ExpectedRun>,
+        wait: Option<Duration>,
+    ) -> Result<Execution, Error> {
+        let retention = match wait {
+            None => Retention::Answered,
+            Some(_) => Retention::Awaited,
+        };
+        let (record, drive) = self.accept(template, request, routing, lock, expected, retention)?;
+        let is_known = drive.is_none();
+        match drive {
+            // Poll inline, so that no other tokio task has to be woken before the reply is sent.
+            Some(drive) if wait.is_none() && record.key.is_none() => tokio::select! {
+                biased;
+                () = drive_inline(drive, record.cancel.clone()) => {}
+                // The record finishes before the future does if the outcome of a commit stays unknown.
+                _ = record.wait_finished(None) => {}
+            },
+            Some(drive) => drop(erased::spawn(drive)),
+            None => {}
+        }
+        if wait != Some(Duration::ZERO) {
+            record
+                .wait_finished(wait.map(|wait| Instant::now() + wait))
+                .await;
+        }
+        if let Some(error) = record
+            .not_run()
+            .filter(|error| wait.is_none() || matches!(error, Error::Superseded { .. }))
+        {
+            return Err(error);
+        }
+        let mut execution = record.view();
+        execution.is_replayed |= is_known;
+        Ok(execution)
+    }
+
+    /// Validates and enqueues a request. Returns no future to drive if the execution already exists.
+    fn accept(
+        &self,
+        template: Option<TemplateStart>,
+        request: ExecutionRequest,
+        routing: RoutingState,
+        lock: Option<SessionLock>,
+        expected: Option<ExpectedRun>,
+        retention: Retention,
+    ) -> Result<(Arc<ExecutionRecord>, Option<ExecutionFuture>), Error> {
+        let inner = &self.inner;
+        let limits = self.limits(&request)?;
+        let projects = inner
+            .config
+            .workspace
+            .project_access(&request.owner, request.role());
+        let grant = self.grant(request.access.as_ref())?;
+        let workspaces = grant
+            .as_ref()
+            .map_or(&inner.workspaces, |grant| &grant.workspaces);
+        let workspace = Workspace::new(
+            workspaces.clone(),
+            &request.owner,
+            request.files.clone(),
+            projects,
+        );
+        let scope = super::RunScope {
+            request: &request,
+            lock: lock.as_ref(),
+            workspace: &workspace,
+            grant: grant.as_deref(),
+        };
+        let mut context = RunContext::new(inner, &scope, limits, routing.elapsed)?;
+        let key = match &request.idempotency_key {
+            Some(key) => Some(key::of(
+                key,
+                lock.as_ref().map(SessionLock::scope),
+                &request,
+            )?),
+            None => None,
+        };
+        let keyed = key
+            .as_ref()
+            .map(|(key, digest)| (key.key.to_string(), *digest));
+        let node = *inner.node.get().ok_or(Error::NotMember)?;
+        let id = match &request.task {
+            None => ExecutionId::new(node, inner.incarnation),
+            Some(task) => ExecutionId::of_task(node, inner.incarnation, task),
+        };
+        // A task's run is submitted again when the reply to the first submission was lost.
+        if request.task.is_some()
+            && let Ok(record) = inner.registry.get(&id)
+        {
+            return Ok((record, None));
+        }
+        context.marker = key
+            .as_ref()
+            .and_then(|key| MarkerWriter::new(inner, id, key, &request, routing, &context));
+        let redirectable = key
+            .as_ref()
+            .filter(|_| routing.allows_handover())
+            .map(|(key, _)| key.clone());
+        let admit = || {
+            // A concurrent request with the same key has just been handed over. A retry follows it.
+            if redirectable.is_some_and(|key| self.redirects().contains(&key)) {
+                return Err(inner.admission.reject());
+            }
+            self.admit(&request, lock, expected)
+        };
+        let inserted = inner.registry.insert(key, admit, |admitted, order, key| {
+            let (summary, meter) = (RequestSummary::of(&request), Arc::clone(&admitted.meter));
+            ExecutionRecord::new(id, summary, order, context, meter, retention, key)
+        })?;
+        let (record, admitted) = match inserted {
+            Inserted::New(record, admitted) => (record, admitted),
+            Inserted::Known(record) => return Ok((record, None)),
+        };
+        let guard = FinishGuard {
+            inner: Arc::clone(inner),
+            record: Arc::clone(&record),
+            workspace,
+            _request: admitted.request_bytes,
+        };
+        let drive = self.launch(
+            guard,
+            admitted.first_wait,
+            template,
+            request,
+            routing,
+            keyed,
+        );
+        Ok((record, Some(drive)))
+    }
+
+    /// Reserves memory for a request while it waits or runs.
+    pub(crate) fn hold_request(&self, request: &ExecutionRequest) -> Result<FairPermit, Error> {
+        let input_bytes = request.input.as_ref().map_or(0, |input| input.get().len());
+        let files_bytes = request.files.as_ref().map_or(0, |files| files.bytes());
+        let script_bytes = request.script.as_ref().map_or(0, |script| script.bytes());
+        let bytes = request.code.len() + input_bytes + files_bytes + script_bytes;
+        self.inner.admission.hold(&request.owner, bytes)
+    }
+
+    /// Reserves what a new execution needs: quota, memory for its request, and a position in a queue.
+    fn admit(
+        &self,
+        request: &ExecutionRequest,
+        lock: Option<SessionLock>,
+        expected: Option<ExpectedRun>,
+    ) -> Result<Reservation, Error> {
+        let inner = &self.inner;
+        if inner.draining() {
+            return Err(Error::Draining);
+        }
+        Ok(Reservation {
+            meter: Arc::new(inner.quotas.begin(&request.owner)?),
+            request_bytes: self.hold_request(request)?,
+            first_wait: match lock {
+                Some(lock) => FirstWait::SessionLock(lock, expected),
+                None => FirstWait::Slot(
+                    inner
+                        .admission
+                        .admit(&request.owner, request.task.is_some())?,
+                ),
+            },
+        })
+    }
+
+    /// Returns the future that drives an admitted execution. `keyed` is its idempotency key and request digest.
+    fn launch(
+        &self,
+        guard: FinishGuard,
+        first_wait: FirstWait,
+        template: Option<TemplateStart>,
+        request: ExecutionRequest,
+        routing: RoutingState,
+        keyed: Option<(String, Digest)>,
+    ) -> ExecutionFuture {
+        let (id, limits) = (guard.record.id, guard.record.context.limits);
+        // The only span that is created even without a trace collector, so that a run's log lines carry both ids.
+        let span = tracing::info_span!(
+            "execution",
+            execution_id = %id,
+            request_id = RequestId::current().map(field::display),
+            session = request.target.as_ref().and_then(Target::session),
+            task_id = request.task.as_ref().map(|task| task.id.as_str()),
+            status = field::Empty,
+        );
+        let inputs = RunInputs::of(&request);
+        let run = RunRequest {
+            code: request.code,
+            language: request.language,
+            input_json: request
+                .input
+                .map(|input| json_for_code(input.get(), limits.is_python)),
+            limits: limits.run,
+            reproducible: None,
+            ask: RunAction::Run,
+            secret_names: self.inner.egress.secret_names(),
+            features_json: guard.record.context.features_json.clone(),
+            program: None,
+            files: None,
+        };
+        match first_wait {
+            FirstWait::Slot(admitted) => {
+                Box::pin(run_stateless(guard, admitted, template, run, limits).instrument(span))
+            }
+            FirstWait::SessionLock(lock, expected) => {
+                let run = StatefulRun {
+                    request: run,
+                    principal: request.principal,
+                    owner: request.owner,
+                    key: keyed,
+                    task: request.task,
+                    is_lookup_only: routing.is_lookup_only,
+                    is_replay: request.replay_journal.is_some(),
+                    migrated_session: request.migrated_session,
+                    phases: Arc::clone(&guard.record.context.phases),
+                };
+                Box::pin(
+                    run_stateful(guard, lock, expected, run, inputs, limits, request.program)
+                        .instrument(span),
+                )
+            }
+        }
+    }
+}

@@ -1,0 +1,523 @@
+//! The commands of one execution: reserves their run slots and checkouts, starts them, and reads their changes back.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use commands::checkout::{Checkout, CheckoutKey, Tree};
+use commands::{BeforeConnect, CommandSpec};
+use common::caller::Owner;
+use egress::{CallContext, CallLogEntry};
+use futures::FutureExt as _;
+use sessions::SessionId;
+
+use super::journal::JournalPosition;
+use super::options::ScriptRun;
+use super::packs::with_packs;
+use super::process::Process;
+use super::protocol::{CommandEnd, CommandFailure, CommandLine, Events, Interest, Opened, Request};
+use super::warnings::{CommandWarnings, server_advice};
+use super::{Commands, CommandsError, Reply, empty_reply, options_reply, reply_with};
+use crate::run::admission::{Admission, Admitted, RunSlot};
+use crate::workspace::Workspace;
+
+/// Maximum number of background commands that one run has at once. Each needs a checkout of its own.
+const BACKGROUND_MAX: usize = 4;
+/// Maximum length of a program's name in the call log.
+const LOGGED_NAME_BYTES_MAX: usize = 100;
+
+pub(super) struct LiveCommands {
+    pub node: Arc<Commands>,
+    pub admission: Arc<Admission>,
+    pub owner: Owner,
+    /// The session that the run belongs to, if any.
+    pub session: Option<SessionId>,
+    /// The session that a durable program started in, whose options still apply after a step.
+    pub program_session: Option<SessionId>,
+    /// The `allow_net` lists of the session and the request.
+    pub host_lists: Vec<Vec<String>>,
+    pub state: Mutex<LiveState>,
+}
+
+#[derive(Default)]
+pub(super) struct LiveState {
+    key: Option<CheckoutKey>,
+    /// The command between its `Open` and its `Start`, which the worker sends without a pause.
+    reserved: Option<Reserved>,
+    running: HashMap<u64, Running>,
+    /// The CPU time of the commands that have ended.
+    cpu_time: Duration,
+    warnings: CommandWarnings,
+    /// Determined together with `key`, because a checkout's top-level directories must not change.
+    persist_tmp: bool,
+    script: Option<ScriptRun>,
+}
+
+impl LiveState {
+    pub fn new(script: Option<ScriptRun>) -> Self {
+        Self {
+            script,
+            ..Self::default()
+        }
+    }
+}
+
+struct Reserved {
+    id: u64,
+    command: CommandLine,
+    is_sync: bool,
+    key: CheckoutKey,
+    checkout: Checkout,
+    slot: Option<RunSlot>,
+}
+
+struct Running {
+    process: Arc<Process>,
+    is_sync: bool,
+    /// The files of the run, or of the slice of a durable program, that started the command.
+    started_in: Weak<Workspace>,
+    key: CheckoutKey,
+    checkout: Checkout,
+    /// `None` if the command uses the run's own slot.
+    slot: Option<RunSlot>,
+    log_entry: Arc<CallLogEntry>,
+    position: JournalPosition,
+}
+
+impl LiveCommands {
+    pub async fn answer(
+        &self,
+        request: Request,
+        body: Bytes,
+        workspace: &Arc<Workspace>,
+        calls: &CallContext,
+    ) -> Result<Reply, CommandFailure> {
+        match request {
+            Request::ScriptOptions {} => {
+                let options = self.state().script.as_mut().map(ScriptRun::acknowledge);
+                return Ok(options_reply(options.as_ref()));
+            }
+            Request::Open {
+                id,
+                command,
+                is_sync,
+                checkouts,
+            } => {
+                let opened = self.open(id, command, is_sync, &checkouts).await?;
+                return Ok(reply_with(&opened, Bytes::new()));
+            }
+            Request::Start { id, tree } => {
+                return self.start(id, tree, body, workspace, calls).await;
+            }
+            Request::Poll {
+                id,
+                interest,
+                wait_ms,
+            } => return self.poll(id, interest, wait_ms, workspace, calls).await,
+            Request::Write { id } => self.send(id, |process| process.write(body))?,
+            Request::EndInput { id } => self.send(id, Process::end_input)?,
+            Request::Kill { id, signal } => self.signal(id, signal)?,
+            Request::Close { id } => self
+                .remove(id)
+                .into_iter()
+                .for_each(|command| self.abandon(command)),
+        }
+        Ok(empty_reply())
+    }
+
+    /// Waits until a command has an event of interest. An unknown command is ready, so that a poll reports the error.
+    pub async fn ready(&self, id: u64, interest: Interest) {
+        if let Ok(process) = self.process(id) {
+            process.ready(interest).await;
+        }
+    }
+
+    pub fn is_running(&self) -> bool {
+        !self.state().running.is_empty()
+    }
+
+    pub fn listening_port(&self) -> Option<u16> {
+        self.state()
+            .running
+            .values()
+            .find_map(|command| command.process.listening_port())
+    }
+
+    pub fn cpu_time(&self) -> Duration {
+        let state = self.state();
+        state.cpu_time
+            + state
+                .running
+                .values()
+                .map(|command| command.process.cpu_time())
+                .sum::<Duration>()
+    }
+
+    pub fn take_warnings(&self) -> Vec<String> {
+        std::mem::take(&mut self.state().warnings.0)
+    }
+
+    pub fn take_script(&self) -> Option<ScriptRun> {
+        self.state().script.take()
+    }
+
+    /// Fails if the worker has ignored the options of a `bash` run.
+    pub fn require_options_support(&self) -> Result<(), CommandsError> {
+        match &self.state().script {
+            Some(script) if !script.is_acknowledged => Err(CommandsError::OptionsUnsupported),
+            _ => Ok(()),
+        }
+    }
+
+    /// Kills the commands that are still running, and deletes the checkouts of a run without a session.
+    pub fn end(&self) {
+        let ids: Vec<_> = self.state().running.keys().copied().collect();
+        ids.into_iter()
+            .filter_map(|id| self.remove(id))
+            .for_each(|command| self.abandon(command));
+        let mut state = self.state();
+        state.reserved = None;
+        if let Some(key @ CheckoutKey::Run(_)) = state.key.take() {
+            self.node.checkouts.retire(key);
+        }
+    }
+
+    async fn open(
+        &self,
+        id: u64,
+        command: CommandLine,
+        is_sync: bool,
+        tokens: &[String],
+    ) -> Result<Opened, CommandFailure> {
+        self.require_options_support()
+            .map_err(|error| CommandFailure::of(&error))?;
+        let (count, is_own_slot_free, key) = {
+            let state = self.state();
+            if state.running.contains_key(&id) {
+                return Err(CommandFailure::new(
+                    "EINVAL",
+                    "the command's id is already in use",
+                ));
+            }
+            let is_own_slot_free = state.running.values().all(|command| command.slot.is_some());
+            (state.running.len(), is_own_slot_free, state.key)
+        };
+        let has_capacity = count < BACKGROUND_MAX + usize::from(is_sync);
+        let slot = match has_capacity && !is_own_slot_free {
+            true => self.free_slot(),
+            false => None,
+        };
+        // A synchronous command takes the place of the code, which stops until it ends. It must not wait for the other
+        // commands, because they may be waiting for the code.
+        if !(has_capacity && (is_own_slot_free || slot.is_some() || is_sync)) {
+            let is_busy = true;
+            return Ok(Opened {
+                is_busy,
+                ..Opened::default()
+            });
+        }
+        let key = match key {
+            Some(key) => key,
+            None => {
+                let persist_tmp = self
+                    .node
+                    .persists_tmp(self.session.or(self.program_session))
+                    .await?;
+                self.state().persist_tmp = persist_tmp;
+                self.node.checkout_key(self.session).await
+            }
+        };
+        self.state().key = Some(key);
+        let checkout = self.node.checkouts.acquire(key, tokens).await;
+        let opened = Opened {
+            persist_tmp: self.state().persist_tmp,
+            checkout: checkout.token().map(str::to_owned),
+            ..Opened::default()
+        };
+        self.state().reserved = Some(Reserved {
+            id,
+            command,
+            is_sync,
+            key,
+            checkout,
+            slot,
+        });
+        Ok(opened)
+    }
+
+    fn free_slot(&self) -> Option<RunSlot> {
+        match self.admission.admit(&self.owner, true) {
+            Ok(Admitted::Now(mut slot)) => {
+                slot.mark_long();
+                Some(slot)
+            }
+            Ok(Admitted::Queued(_)) | Err(_) => None,
+        }
+    }
+
+    async fn start(
+        &self,
+        id: u64,
+        tree: Tree,
+        body: Bytes,
+        workspace: &Arc<Workspace>,
+        calls: &CallContext,
+    ) -> Result<Reply, CommandFailure> {
+        let reserved = self
+            .state()
+            .reserved
+            .take()
+            .filter(|reserved| reserved.id == id);
+        let reserved = reserved.ok_or_else(CommandFailure::lost)?;
+        let position = JournalPosition::new(id, &reserved.command);
+        let log_entry = calls.call_log.begin();
+        let program = &reserved.command.program;
+        log_entry.set_target(
+            "COMMAND",
+            &program[..program.floor_char_boundary(LOGGED_NAME_BYTES_MAX)],
+        );
+        let launched = self
+            .launch(reserved, (tree, body), workspace, calls, &log_entry)
+            .await;
+        let end = launched.unwrap_or_else(|failure| Some(failure.into()));
+        if end.is_some() {
+            log_entry.ended();
+        }
+        Ok(position.record(
+            calls.journal.as_deref(),
+            &Events {
+                end,
+                ..Events::default()
+            },
+        ))
+    }
+
+    /// Returns an end if the program could not be started.
+    async fn launch(
+        &self,
+        Reserved {
+            id,
+            command,
+            is_sync,
+            key,
+            checkout,
+            slot,
+        }: Reserved,
+        (tree, body): (Tree, Bytes),
+        workspace: &Arc<Workspace>,
+        calls: &CallContext,
+        log_entry: &Arc<CallLogEntry>,
+    ) -> Result<Option<CommandEnd>, CommandFailure> {
+        if !self.node.workspaces.has_disk_space() {
+            return Err(CommandFailure::new(
+                "ENOSPC",
+                "the node's disk is nearly full, so it starts no commands",
+            ));
+        }
+        let checkout = with_packs(workspace, false, move |packs, cancelled| {
+            checkout.update(&tree, &body, packs, cancelled)
+        })
+        .await?;
+        let config = self.node.sandbox.config();
+        if config.has_writable_mount() {
+            let recorded = calls.before_side_effect(log_entry).await;
+            recorded
+                .map_err(|failure| CommandFailure::new(failure.code.as_str(), &failure.message))?;
+        }
+        let position = JournalPosition::new(id, &command);
+        let (has_report_pipe, stdin) = match &self.state().script {
+            Some(script) => (script.options.separate_output, script.stdin()),
+            None => (false, Bytes::new()),
+        };
+        let spec = CommandSpec {
+            persistent_root: checkout.persistent_root(),
+            downloads: Some(checkout.downloads()),
+            has_pnpm_store_in_home: checkout.has_pnpm_store_in_home(),
+            has_report_pipe,
+            env: command.env.into_iter().collect(),
+            cwd: command.cwd,
+            extra_mounts: self.node.dependency_mounts(&checkout).await,
+            host_lists: self.host_lists.clone(),
+            lease: calls.lease.clone(),
+            before_connect: Some(record_side_effect(calls, log_entry)),
+            ..CommandSpec::new(command.program, command.args, checkout.workspace())
+        };
+        let project = command
+            .project
+            .and_then(|path| self.node.project_directory(&path, &workspace.projects));
+        let spec =
+            super::project_mounts::arrange(spec, config, workspace.projects.clone(), project).await;
+        let spec = spec.map_err(|error| CommandFailure::new("EIO", &error))?;
+        match self.node.sandbox.spawn(spec).await {
+            Ok(command) => {
+                let running = Running {
+                    process: Process::start(command, config.limits.output_bytes, stdin),
+                    is_sync,
+                    started_in: Arc::downgrade(workspace),
+                    key,
+                    checkout,
+                    slot,
+                    log_entry: Arc::clone(log_entry),
+                    position,
+                };
+                self.state().running.insert(id, running);
+                Ok(None)
+            }
+            Err(error) => {
+                let end = CommandEnd {
+                    checkout: checkout.token().map(str::to_owned),
+                    ..CommandFailure::new(error.errno_name().unwrap_or("EIO"), &error).into()
+                };
+                self.node.checkouts.release(key, checkout);
+                Ok(Some(end))
+            }
+        }
+    }
+
+    fn signal(&self, id: u64, signal: i32) -> Result<(), CommandFailure> {
+        // Code cannot act while a synchronous command runs, so the signal comes from the command's own limits.
+        let is_sync = self
+            .state()
+            .running
+            .get(&id)
+            .is_some_and(|command| command.is_sync);
+        if is_sync && let Some(port) = self.process(id)?.listening_port() {
+            self.state().warnings.add(server_advice(port));
+        }
+        self.send(id, |process| process.signal(signal))
+    }
+
+    fn send(&self, id: u64, action: impl FnOnce(&Process)) -> Result<(), CommandFailure> {
+        let mut state = self.state();
+        let running = state
+            .running
+            .get_mut(&id)
+            .ok_or_else(CommandFailure::lost)?;
+        running.position.inputs += 1;
+        action(&running.process);
+        Ok(())
+    }
+
+    async fn poll(
+        &self,
+        id: u64,
+        interest: Interest,
+        wait_ms: Option<u64>,
+        workspace: &Arc<Workspace>,
+        calls: &CallContext,
+    ) -> Result<Reply, CommandFailure> {
+        let process = self.process(id)?;
+        let wait = wait_ms.map_or(Duration::MAX, Duration::from_millis);
+        let _ = tokio::time::timeout(wait, process.ready(interest)).await;
+        let position = self
+            .state()
+            .running
+            .get(&id)
+            .map(|command| command.position.clone());
+        let position = position.ok_or_else(CommandFailure::lost)?;
+        let mut events = process.take_events(interest);
+        if let Some(script) = &mut self.state().script {
+            script.capture(&events);
+        }
+        if let Some(end) = events.end.take() {
+            let running = self.remove(id).ok_or_else(CommandFailure::lost)?;
+            let end = self.finish(running, end, workspace).await;
+            events.end = Some(end.unwrap_or_else(CommandEnd::from));
+        }
+        let has_events = events.end.is_some() || !events.output.is_empty();
+        Ok(position.record(calls.journal.as_deref().filter(|_| has_events), &events))
+    }
+
+    /// Reads back the changes of a command that has exited by itself. Any other command changes nothing.
+    async fn finish(
+        &self,
+        running: Running,
+        end: CommandEnd,
+        workspace: &Arc<Workspace>,
+    ) -> Result<CommandEnd, CommandFailure> {
+        if end.code.is_none() {
+            self.abandon(running);
+            return Ok(end);
+        }
+        let discarded = running.process.discarded_paths().await;
+        let checkout = running.checkout;
+        // After a step, the files that the command started with may be deleted, and a trim may free their packs.
+        let may_retain = running.started_in.ptr_eq(&Arc::downgrade(workspace));
+        let (checkout, changes) = with_packs(workspace, may_retain, move |packs, cancelled| {
+            checkout.scan(packs, cancelled)
+        })
+        .await?;
+        {
+            let state = &mut *self.state();
+            state.warnings.add_omitted_files(&changes);
+            state
+                .warnings
+                .add_temporary_files(&discarded, state.persist_tmp);
+        }
+        let token = checkout.token().map(str::to_owned);
+        self.node.checkouts.release(running.key, checkout);
+        Ok(CommandEnd {
+            changes: Some(changes.tree).filter(|tree| !tree.entries.is_empty()),
+            checkout: token,
+            ..end
+        })
+    }
+
+    fn abandon(
+        &self,
+        Running {
+            process,
+            key,
+            checkout,
+            slot,
+            ..
+        }: Running,
+    ) {
+        process.kill();
+        self.node
+            .checkouts
+            .release_dirty(key, checkout, async move {
+                process.dead().await;
+                drop(slot);
+            });
+    }
+
+    /// Stops tracking a command, and accounts for its time.
+    fn remove(&self, id: u64) -> Option<Running> {
+        let mut state = self.state();
+        let running = state.running.remove(&id)?;
+        state.cpu_time += running.process.cpu_time();
+        running.log_entry.ended();
+        Some(running)
+    }
+
+    fn process(&self, id: u64) -> Result<Arc<Process>, CommandFailure> {
+        let process = self
+            .state()
+            .running
+            .get(&id)
+            .map(|command| Arc::clone(&command.process));
+        process.ok_or_else(CommandFailure::lost)
+    }
+
+    fn state(&self) -> MutexGuard<'_, LiveState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The proxy cannot see what a connection does, so each one counts as a call with side effects.
+fn record_side_effect(calls: &CallContext, log_entry: &Arc<CallLogEntry>) -> BeforeConnect {
+    let (calls, log_entry) = (calls.clone(), Arc::clone(log_entry));
+    Arc::new(move || {
+        let (calls, log_entry) = (calls.clone(), Arc::clone(&log_entry));
+        async move {
+            calls
+                .may_call
+                .as_ref()
+                .map_or(Ok(()), |may_call| may_call())?;
+            calls.before_side_effect(&log_entry).await
+        }
+        .boxed()
+    })
+}

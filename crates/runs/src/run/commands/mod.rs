@@ -1,0 +1,225 @@
+//! Shell commands of runs. `crates/commands/src/checkout/DESIGN.md` follows a command from the worker to its commit.
+//!
+//! * `node`: the sandbox and the checkouts; `live`: the commands of one execution; `process`: their streams.
+//! * `protocol`: the worker's blocking calls; `wake`: its host call; `packs`: file contents.
+//! * `journal`: recording and replay; `script` and `options`: `bash` runs; `warnings`: lost files.
+
+mod journal;
+mod live;
+mod node;
+mod options;
+mod packs;
+mod process;
+mod project_mounts;
+mod project_path;
+mod protocol;
+pub(super) mod script;
+mod wake;
+mod warnings;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::erased::spawn_blocking;
+use bytes::Bytes;
+use egress::{CallContext, StoredJournal};
+use serde::Serialize;
+use serde_json::json;
+use sessions::{Scope, SessionLock};
+use supervisor::{BlockingResult as Reply, CallHandler, WorkerSender};
+use worker_protocol::BlockingCall;
+
+use self::journal::ReplayedCommands;
+pub(super) use self::journal::journal_packs;
+use self::live::{LiveCommands, LiveState};
+pub use self::node::Commands;
+pub use self::node::{DEPENDENCY_DIRECTORIES, ORIGINAL_LINK, VENV_MARKER};
+use self::options::ScriptRun;
+pub use self::options::{ScriptOptions, ScriptOptionsError};
+pub use self::project_path::project_locations;
+use self::protocol::{CommandFailure, Interest, Request};
+pub use self::script::CommandsError;
+use self::wake::WakeCalls;
+pub use self::warnings::discarded_warning;
+use super::context::CallMode;
+use super::runs::Inner;
+use super::{RunScope, Status, StoredReply};
+use crate::workspace::Workspace;
+
+/// The commands of one execution. They outlive a slice of a durable program. Cheap to clone.
+#[derive(Clone)]
+pub(super) struct RunCommands(Mode);
+
+#[derive(Clone)]
+enum Mode {
+    Refused(CommandsError),
+    Live(Arc<LiveCommands>),
+    Replayed(Arc<ReplayedCommands>),
+}
+
+impl Default for RunCommands {
+    fn default() -> Self {
+        Self(Mode::Refused(CommandsError::Off))
+    }
+}
+
+impl RunCommands {
+    pub fn new(node: &Inner, run: &RunScope<'_>, calls: &CallMode, output_bytes_max: u64) -> Self {
+        let script = run.request.script.clone();
+        let is_granted = run
+            .grant
+            .is_none_or(|grant| grant.config.commands.is_some());
+        Self(match (calls, node.commands.get().filter(|_| is_granted)) {
+            (CallMode::Repeated(journal), _) => {
+                Mode::Replayed(Arc::new(ReplayedCommands::new(journal, script)))
+            }
+            (_, None) => Mode::Refused(CommandsError::Off),
+            (_, Some(commands)) => match commands.require_role(run.request) {
+                Err(error) => Mode::Refused(error),
+                Ok(()) => Mode::Live(Arc::new(LiveCommands {
+                    node: Arc::clone(commands),
+                    admission: Arc::clone(&node.admission),
+                    owner: run.request.owner.clone(),
+                    session: match run.lock.map(SessionLock::scope) {
+                        Some(Scope::Session(id)) => Some(id),
+                        Some(Scope::Heap(_)) | None => None,
+                    },
+                    host_lists: run.host_lists().map(<[String]>::to_vec).collect(),
+                    program_session: run
+                        .request
+                        .program
+                        .as_ref()
+                        .and_then(|program| program.session_id),
+                    state: LiveState::new(
+                        script.map(|options| ScriptRun::new(options, output_bytes_max)),
+                    )
+                    .into(),
+                })),
+            },
+        })
+    }
+
+    /// The commands of a replay without `bash` options.
+    pub fn replaying(journal: &StoredJournal) -> Self {
+        Self(Mode::Replayed(Arc::new(ReplayedCommands::new(
+            journal, None,
+        ))))
+    }
+
+    /// Serves a blocking call. `calls` is `None` only in a replay.
+    pub async fn answer(
+        &self,
+        call: BlockingCall,
+        workspace: &Arc<Workspace>,
+        calls: Option<&CallContext>,
+    ) -> Reply {
+        let answered = match (parse(call.request).await, &self.0, calls) {
+            // The parser quotes the request with escapes, which could make the reply too long for a frame.
+            (Err(error), ..) => Err(CommandFailure::new(
+                "EINVAL",
+                format!("{:.1000}", error.to_string()),
+            )),
+            (_, Mode::Refused(error), _) => Err(CommandFailure::of(error)),
+            (Ok(request), Mode::Replayed(commands), _) => commands.answer(request, workspace).await,
+            (Ok(request), Mode::Live(commands), Some(calls)) => {
+                Box::pin(commands.answer(request, call.body.into(), workspace, calls)).await
+            }
+            (_, Mode::Live(_), None) => Err(CommandFailure::of(&CommandsError::Off)),
+        };
+        answered.unwrap_or_else(|failure| reply_with(&json!({ "error": failure }), Bytes::new()))
+    }
+
+    /// Adds the wake-up calls of commands to a run's call handler.
+    pub fn with_wake_calls(
+        &self,
+        to_code: WorkerSender,
+        other_calls: Box<dyn CallHandler>,
+    ) -> Box<dyn CallHandler> {
+        Box::new(WakeCalls::new(self.clone(), to_code, other_calls))
+    }
+
+    /// Whether a command is using the run's slot or another one.
+    pub fn is_running(&self) -> bool {
+        self.live().is_some_and(LiveCommands::is_running)
+    }
+
+    /// The CPU time that the run's commands have used so far.
+    pub fn cpu_time(&self) -> Duration {
+        self.live().map(LiveCommands::cpu_time).unwrap_or_default()
+    }
+
+    pub fn take_warnings(&self) -> Vec<String> {
+        self.live()
+            .map(LiveCommands::take_warnings)
+            .unwrap_or_default()
+    }
+
+    /// Fails if the worker has ignored the options of a `bash` run, in which case no command was started.
+    pub fn require_options_support(&self) -> Result<(), CommandsError> {
+        self.live()
+            .map_or(Ok(()), LiveCommands::require_options_support)
+    }
+
+    /// Moves the separate streams of a `bash` run into its reply, and frees its input. Later calls do nothing.
+    pub fn attach_streams(&self, reply: &mut StoredReply) {
+        if let Some(script) = self.live().and_then(LiveCommands::take_script) {
+            script.attach_streams(reply);
+        }
+    }
+
+    /// Extends the hint of a timeout if a command is a server, which a longer timeout would not help.
+    pub fn explain_timeout(&self, reply: &mut StoredReply) {
+        if reply.status == Status::TimedOut
+            && let Some(error) = &mut reply.error
+            && let Some(port) = self.live().and_then(LiveCommands::listening_port)
+        {
+            let mut hint = warnings::server_advice(port);
+            if let Some(usual) = &error.hint {
+                hint.extend([". If it would have ended by itself, ", usual]);
+            }
+            error.hint = Some(hint.into());
+        }
+    }
+
+    /// Kills whatever is still running.
+    pub fn end(&self) {
+        self.live().into_iter().for_each(LiveCommands::end);
+    }
+
+    async fn ready(&self, id: u64, interest: Interest) {
+        match &self.0 {
+            Mode::Live(commands) => commands.ready(id, interest).await,
+            Mode::Replayed(commands) if !interest.drain => commands.ready(id).await,
+            Mode::Replayed(_) | Mode::Refused(_) => {}
+        }
+    }
+
+    fn live(&self) -> Option<&LiveCommands> {
+        match &self.0 {
+            Mode::Live(commands) => Some(commands),
+            Mode::Refused(_) | Mode::Replayed(_) => None,
+        }
+    }
+}
+
+/// The description of a large tree takes too long to parse on the runtime's own threads.
+async fn parse(json: String) -> std::io::Result<Request> {
+    const INLINE_BYTES_MAX: usize = 64 << 10;
+    Ok(match json.len() <= INLINE_BYTES_MAX {
+        true => serde_json::from_str(&json)?,
+        false => spawn_blocking(move || serde_json::from_str(&json)).await??,
+    })
+}
+
+fn reply_with(value: &impl Serialize, bytes: Bytes) -> Reply {
+    let reply = serde_json::to_string(value).expect("plain data serializes to JSON");
+    Reply { reply, bytes }
+}
+
+fn options_reply(options: Option<&ScriptOptions>) -> Reply {
+    reply_with(&json!({ "options": options }), Bytes::new())
+}
+
+fn empty_reply() -> Reply {
+    reply_with(&json!({}), Bytes::new())
+}

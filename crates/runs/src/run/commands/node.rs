@@ -1,0 +1,236 @@
+//! The state that all commands of a node share: the sandbox and the checkouts.
+
+use std::io;
+use std::path::{Component, Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use base::erased::{self, spawn_blocking};
+use cluster::node::Cluster;
+use commands::checkout::{Checkout, CheckoutKey, CheckoutSettings, Checkouts};
+use commands::{ExtraMount, Sandbox};
+use common::config::{CommandsConfig, ProjectAccess};
+use sessions::SessionId;
+
+use super::CommandsError;
+use super::protocol::CommandFailure;
+use crate::run::{Error, ExecutionRequest, FeatureProvider, RunFeatures, RunScope, Runs};
+use crate::workspace::Workspaces;
+
+/// How often checkouts are compared with their sessions.
+const SWEEP_PERIOD: Duration = Duration::from_secs(2);
+/// The directories of a project that a workspace may link to instead of copying them.
+pub const DEPENDENCY_DIRECTORIES: [&str; 2] = ["node_modules", ".venv"];
+/// The file that marks a Python virtual environment of any name.
+pub const VENV_MARKER: &str = "pyvenv.cfg";
+/// In a dependency directory whose packages are links, the link to the project's directory.
+pub const ORIGINAL_LINK: &str = ".mcp-v8-original";
+const DEPENDENCY_LINKS: [&str; 3] = [
+    DEPENDENCY_DIRECTORIES[0],
+    DEPENDENCY_DIRECTORIES[1],
+    ORIGINAL_LINK,
+];
+const DEPENDENCY_MOUNTS_MAX: usize = 64;
+const PROJECTS_MOUNT: &str = "projects";
+
+/// A node's ability to run commands.
+pub struct Commands {
+    pub(super) sandbox: Sandbox,
+    pub(super) checkouts: Checkouts,
+    pub(super) workspaces: Workspaces,
+    cluster: Option<Cluster>,
+    /// The host directory of the `projects` mount.
+    projects: Option<PathBuf>,
+    last_run: AtomicU64,
+}
+
+impl Runs {
+    /// Lets runs use commands. Call it once, before the node accepts runs. `directory` is reserved for checkouts, and
+    /// anything in it is deleted.
+    ///
+    /// # Errors
+    /// The directory cannot be created or listed.
+    pub fn enable_commands(&self, sandbox: Sandbox, directory: PathBuf) -> io::Result<()> {
+        let (inner, config) = (&self.inner, sandbox.config());
+        let settings = CheckoutSettings {
+            caches: config.caches.clone(),
+            file_owner: sandbox.file_owner(),
+            workspace_bytes_max: inner.workspaces.bytes_max(),
+            idle_bytes_max: config.checkout_cache_bytes,
+        };
+        let mut mounts = inner.config.workspace.mounts.iter();
+        let projects = mounts.find(|mount| mount.name == PROJECTS_MOUNT);
+        let commands = Arc::new(Commands {
+            checkouts: Checkouts::new(directory, settings)?,
+            workspaces: inner.workspaces.clone(),
+            cluster: inner.cluster.clone(),
+            projects: projects.map(|mount| mount.directory.clone()),
+            last_run: AtomicU64::new(0),
+            sandbox,
+        });
+        erased::spawn(sweep(Arc::downgrade(&commands)));
+        self.register(Arc::clone(inner.commands.get_or_init(|| commands)) as _);
+        Ok(())
+    }
+
+    /// Returns `None` unless this node runs commands.
+    pub fn commands(&self) -> Option<&Commands> {
+        self.inner.commands.get().map(Arc::as_ref)
+    }
+}
+
+impl FeatureProvider for Commands {
+    fn provide(&self, _: &RunScope<'_>, features: &mut RunFeatures) -> Result<(), Error> {
+        features.announce("commands", true.into());
+        Ok(())
+    }
+
+    fn may_call_out(&self) -> bool {
+        self.config().has_writable_mount() || !self.config().allow_net.is_empty()
+    }
+
+    fn capabilities(&self) -> Vec<String> {
+        vec!["commands".to_owned()]
+    }
+}
+
+impl Commands {
+    /// The `[commands]` settings.
+    pub fn config(&self) -> &CommandsConfig {
+        self.sandbox.config()
+    }
+
+    /// Deletes the idle checkouts and waits until they are gone.
+    pub async fn delete_checkouts(&self) {
+        self.checkouts.clear().await;
+    }
+
+    /// Deletes the checkouts of deleted sessions, and waits until they and those of ended runs are gone.
+    pub async fn erase_checkouts(&self) -> io::Result<()> {
+        for key in self.checkouts.all_keys() {
+            if let CheckoutKey::Session { id, .. } = key
+                && let Some(cluster) = &self.cluster
+                && cluster
+                    .state()
+                    .session(&id)
+                    .await
+                    .map_err(io::Error::other)?
+                    .is_none()
+            {
+                self.checkouts.retire(key);
+            }
+        }
+        self.checkouts.finish_deletions().await
+    }
+
+    pub(in crate::run) fn require_role(
+        &self,
+        request: &ExecutionRequest,
+    ) -> Result<(), CommandsError> {
+        match self.config().roles.contains(&request.role()) {
+            true => Ok(()),
+            false => Err(CommandsError::Forbidden),
+        }
+    }
+
+    /// Whether `/tmp` and the home directory are files of a run in `session`.
+    pub(super) async fn persists_tmp(
+        &self,
+        session: Option<SessionId>,
+    ) -> Result<bool, CommandFailure> {
+        let mut option = None;
+        if let Some((id, cluster)) = session.zip(self.cluster.as_ref()) {
+            let record = cluster.state().session(&id.0).await;
+            let record = record.map_err(|error| CommandFailure::new("EIO", error))?;
+            option = record.and_then(|record| record.persist_tmp);
+        }
+        Ok(option.unwrap_or(self.config().persist_tmp))
+    }
+
+    /// The key of the checkouts for a run in `session`, or a new key.
+    pub(super) async fn checkout_key(&self, session: Option<SessionId>) -> CheckoutKey {
+        if let Some((id, cluster)) = session.zip(self.cluster.as_ref())
+            && let Ok(Some(record)) = cluster.state().session(&id.0).await
+        {
+            let fence = record.fence;
+            return CheckoutKey::Session { id: id.0, fence };
+        }
+        CheckoutKey::Run(self.last_run.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Where this node would have the project that a worker names.
+    pub(super) fn project_directory(&self, path: &str, access: &ProjectAccess) -> Option<PathBuf> {
+        let name = Path::new(path).file_name()?.to_str()?;
+        let projects = self.projects.as_ref()?;
+        (base::names::is_name(name) && access.allows(name)).then(|| projects.join(name))
+    }
+
+    /// The installed dependencies of projects that the checkout links to, as read-only mounts.
+    pub(super) async fn dependency_mounts(&self, checkout: &Checkout) -> Vec<ExtraMount> {
+        let sees_all = self
+            .config()
+            .mounts
+            .iter()
+            .any(|mount| mount.name == PROJECTS_MOUNT);
+        let Some(projects) = self.projects.clone().filter(|_| !sees_all) else {
+            return Vec::new();
+        };
+        let mut targets = checkout.symlink_targets(&DEPENDENCY_LINKS);
+        targets.sort_unstable();
+        targets.dedup();
+        let targets: Vec<_> = targets
+            .into_iter()
+            .take(DEPENDENCY_MOUNTS_MAX)
+            .map(str::to_owned)
+            .collect();
+        let resolve = move || {
+            targets
+                .into_iter()
+                .filter_map(|dependency| dependency_mount(&projects, dependency))
+                .collect()
+        };
+        spawn_blocking(resolve).await.unwrap_or_default()
+    }
+}
+
+/// A command chooses `target`, so it must name a dependency directory beneath `projects` without using any link.
+fn dependency_mount(projects: &Path, target: String) -> Option<ExtraMount> {
+    let relative = Path::new(&target)
+        .strip_prefix(Path::new("/mnt").join(PROJECTS_MOUNT))
+        .ok()?;
+    let is_plain = relative
+        .components()
+        .all(|component| matches!(component, Component::Normal(_)));
+    let is_dependency = DEPENDENCY_DIRECTORIES
+        .iter()
+        .any(|name| relative.ends_with(name));
+    let host = projects.canonicalize().ok()?.join(relative);
+    let is_venv = relative.components().count() > 1 && host.join(VENV_MARKER).is_file();
+    let is_valid = is_plain
+        && (is_dependency || is_venv)
+        && host.canonicalize().ok()? == host
+        && host.is_dir();
+    is_valid.then_some(ExtraMount {
+        host,
+        guest: target,
+        is_writable: false,
+    })
+}
+
+/// Deletes the checkouts of sessions that were deleted, reset or claimed by another node. Ends with the node.
+async fn sweep(commands: Weak<Commands>) {
+    loop {
+        tokio::time::sleep(SWEEP_PERIOD).await;
+        let Some(commands) = commands.upgrade() else {
+            return;
+        };
+        for key in commands.checkouts.keys() {
+            if let CheckoutKey::Session { id, .. } = key
+                && commands.checkout_key(Some(SessionId(id))).await != key
+            {
+                commands.checkouts.discard(key);
+            }
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! `bash` runs: their limits and their replies.
+
+use common::config::CommandsConfig;
+use common::error_code::{CallerError, ErrorCode};
+use serde::Deserialize;
+use worker_protocol::Done;
+
+use super::protocol::CommandFailure;
+use crate::run::limits::Limits;
+use crate::run::runs::Inner;
+use crate::run::{Error, ExecutionError, ExecutionRequest, LimitOverrides, Status, StoredReply};
+
+/// A shell reports the signal that killed a program as this number plus the signal's.
+const SIGNAL_EXIT_CODE_BASE: i32 = 128;
+const NOTES_MAX: usize = 4;
+
+/// Why a run cannot use commands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CommandsError {
+    /// The operator has not enabled commands.
+    #[error("commands are disabled on this node; start it with --allow-commands")]
+    Off,
+    /// The caller's role is not listed in the configuration.
+    #[error("your role may not run commands; an operator can add it to `roles` of [commands]")]
+    Forbidden,
+    /// The session's engine predates commands.
+    #[error(
+        "cannot run the command: either the session runs in an older engine, which has no commands (run `mcp-v8 \
+         session migrate SESSION`), or its code has replaced globals that the built-in modules need"
+    )]
+    OldEngine,
+    /// The session's engine predates the options of `bash` runs.
+    #[error(
+        "the session or template runs in an older engine, which does not support `stdin`, `env`, `cwd` and \
+         `separate_output`; run `mcp-v8 session migrate SESSION`, or rebuild the template"
+    )]
+    OptionsUnsupported,
+}
+
+impl CallerError for CommandsError {
+    fn code(&self) -> ErrorCode {
+        match self {
+            Self::Off => ErrorCode::CommandsOff,
+            Self::Forbidden => ErrorCode::Forbidden,
+            Self::OldEngine | Self::OptionsUnsupported => ErrorCode::EngineUnavailable,
+        }
+    }
+
+    fn hint(&self) -> Option<&'static str> {
+        (*self == Self::OldEngine).then_some(
+            "`mcp-v8 session migrate SESSION` moves the session to the server's current engine",
+        )
+    }
+}
+
+/// What `runScript` of `worker/src/node/internal/commands/shell.js` returns.
+#[derive(Deserialize)]
+pub(in crate::run) struct ScriptOutcome {
+    code: Option<i32>,
+    signal: Option<i32>,
+    error: Option<CommandFailure>,
+    /// Why the shell's state was not saved.
+    warning: Option<String>,
+    /// Further warnings, such as the one about background processes.
+    #[serde(default)]
+    notes: Vec<String>,
+}
+
+impl Inner {
+    /// Fails while a member of the cluster is below a feature level.
+    pub(in crate::run) fn require_level(&self, level: u32) -> Result<(), Error> {
+        let older = self
+            .cluster
+            .as_ref()
+            .and_then(|cluster| cluster.state().member_below(level));
+        match older {
+            Some(node) => {
+                Err(sessions::Error::from(cluster::node::ProposeError::OlderMember { node }).into())
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Checks that this node may run a script for the request's caller, and resolves its limits. The timeout has the
+    /// bounds of `[commands]`.
+    pub(in crate::run) fn script_limits(
+        &self,
+        request: &ExecutionRequest,
+    ) -> Result<Limits, Error> {
+        // A replay starts no process.
+        if request.replay_journal.is_none() {
+            let commands = self.commands.get().ok_or(CommandsError::Off)?;
+            commands.require_role(request)?;
+        }
+        self.script_limits_anywhere(request)
+    }
+
+    /// Like [`Self::script_limits`], for a script that another node may run.
+    pub(in crate::run) fn script_limits_anywhere(
+        &self,
+        request: &ExecutionRequest,
+    ) -> Result<Limits, Error> {
+        self.require_level(cluster::state::COMMANDS)?;
+        let bounds = |config: &CommandsConfig| {
+            [config.timeout, config.timeout_max].map(|timeout| timeout.as_millis() as u64)
+        };
+        let [default_ms, max_ms] = match self.commands.get() {
+            Some(commands) => bounds(commands.sandbox.config()),
+            None => bounds(&CommandsConfig::default()),
+        };
+        let mut config = self.config.clone();
+        config.limits.timeout_ms.max = max_ms;
+        let overrides = LimitOverrides {
+            timeout_ms: request.options.limits.timeout_ms.or(Some(default_ms)),
+            ..request.options.limits
+        };
+        Ok(Limits {
+            script_timeout_ms_max: Some(max_ms),
+            ..Limits::resolve(&config, &overrides)?
+        })
+    }
+}
+
+impl ScriptOutcome {
+    /// Reads the outcome that a worker has sent.
+    pub fn of(done: &Done) -> Result<Self, CommandsError> {
+        let json = done
+            .handed
+            .as_ref()
+            .and_then(|report| report.script_outcome.as_deref());
+        serde_json::from_str(json.unwrap_or_default()).map_err(|_| CommandsError::OldEngine)
+    }
+
+    pub fn into_reply(self) -> StoredReply {
+        let exit_code = self.code.or(self
+            .signal
+            .map(|signal| signal.saturating_add(SIGNAL_EXIT_CODE_BASE)));
+        let error = match (self.error, exit_code) {
+            (None, Some(0)) => None,
+            (Some(failure), _) => {
+                let (code, name) = match ErrorCode::from_text(&failure.code) {
+                    Some(ErrorCode::CommandLimit) => (ErrorCode::CommandLimit, "CommandLimit"),
+                    _ => (ErrorCode::CommandFailed, "CommandFailed"),
+                };
+                let message = clip(&failure.message);
+                Some(ExecutionError::new(
+                    code,
+                    name,
+                    format!("{message}; the command changed no files"),
+                ))
+            }
+            (None, _) => {
+                let message = match self.signal {
+                    Some(signal) => {
+                        format!("the command was killed by signal {signal} and changed no files")
+                    }
+                    None => format!(
+                        "the command ended with exit code {}",
+                        exit_code.unwrap_or(-1)
+                    ),
+                };
+                Some(ExecutionError::new(
+                    ErrorCode::CommandFailed,
+                    "CommandFailed",
+                    message,
+                ))
+            }
+        };
+        let status = match error {
+            None => Status::Completed,
+            Some(_) => Status::Failed,
+        };
+        StoredReply {
+            exit_code,
+            error,
+            warnings: self
+                .warning
+                .iter()
+                .chain(self.notes.iter().take(NOTES_MAX))
+                .map(|warning| clip(warning).to_owned())
+                .collect(),
+            ..StoredReply::new(status)
+        }
+    }
+}
+
+/// The node does not trust the worker to limit its messages.
+fn clip(message: &str) -> &str {
+    &message[..message.floor_char_boundary(4096)]
+}
+
+/// The reply for a script that reached its deadline.
+pub(in crate::run) fn timed_out(limits: &Limits, timeout_ms_max: u64) -> StoredReply {
+    let message = format!(
+        "the command timed out after {} ms and was killed",
+        limits.run.timeout.as_millis()
+    );
+    let hint = format!(
+        "raise `timeout_ms`, up to {timeout_ms_max} on this server (`timeout-secs-max` of [commands])"
+    );
+    StoredReply {
+        error: Some(ExecutionError {
+            hint: Some(hint.into()),
+            ..ExecutionError::new(ErrorCode::Timeout, "TimeoutError", message)
+        }),
+        ..StoredReply::new(Status::TimedOut)
+    }
+}

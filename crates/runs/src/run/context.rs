@@ -1,0 +1,159 @@
+//! What one execution may do and reach. It is built from the request before admission, so that an invalid request
+//! never takes a place in the queue.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use egress::{CallContext, CallLog, Egress, Failure, FailureCode, MayCall, StoredJournal};
+use sessions::phases::{Phase, PhaseTimer};
+use sessions::{Scope, SessionLock};
+use stored_data::quotas::MeteredRun;
+
+use super::commands::RunCommands;
+use super::limits::Limits;
+use super::marker::MarkerWriter;
+use super::runs::Inner;
+use super::{CleanupSyntax, Error, RunScope};
+use crate::client_tools::RunClient;
+use crate::workspace::Workspace;
+
+/// The limits, network access and files of one execution.
+pub(super) struct RunContext {
+    pub limits: Limits,
+    /// The session or heap whose state the execution runs in. For a durable program, its session takes precedence.
+    pub origin: Option<Scope>,
+    /// Where the code's host calls go.
+    pub calls: CallMode,
+    /// Set if the request declares tools.
+    pub client: Option<RunClient>,
+    /// The shell commands that the code runs.
+    pub commands: RunCommands,
+    /// The log of the code's host calls.
+    pub call_log: Arc<CallLog>,
+    /// Set if the run must commit a marker before its first side effect.
+    pub marker: Option<Arc<MarkerWriter>>,
+    pub phases: Arc<PhaseTimer>,
+    /// The optional features that are announced to the worker.
+    pub features_json: String,
+    /// The clean-up constructs in the code.
+    pub cleanup: CleanupSyntax,
+    /// Whether a syntax error would probably mean that the code is Python.
+    pub resembles_python: bool,
+    /// Whether the caller should learn of the Python template if the run has to load the interpreter.
+    pub could_use_python_template: bool,
+    /// The execution's files. They live only as long as the future that drives it, while the context is retained.
+    pub workspace: Weak<Workspace>,
+}
+
+/// How a run's host calls are answered.
+pub(super) enum CallMode {
+    /// Calls are really made, subject to the node's egress rules.
+    Open(Egress, CallContext),
+    /// No call is made: responses are replayed from the call journal of an earlier run.
+    Repeated(StoredJournal),
+}
+
+impl RunContext {
+    /// Builds the context of a run.
+    pub fn new(
+        node: &Inner,
+        scope: &RunScope<'_>,
+        limits: Limits,
+        routing_time: Duration,
+    ) -> Result<Self, Error> {
+        let RunScope {
+            request,
+            lock,
+            workspace,
+            grant,
+        } = *scope;
+        let policy = match grant {
+            Some(grant) => scope
+                .host_lists()
+                .try_fold(Arc::clone(&grant.policy), |policy, hosts| {
+                    policy.narrowed(hosts)
+                }),
+            None => node.egress.policy(scope.host_lists()),
+        }?;
+        let features = node.feature_providers.features_of(scope)?;
+        let features_json = features.to_json();
+        let call_log = Arc::default();
+        let calls = match &request.replay_journal {
+            Some(journal) => CallMode::Repeated(StoredJournal::decode(
+                journal,
+                node.egress.replay_bytes_max(),
+            )?),
+            None => CallMode::Open(
+                node.egress.clone(),
+                CallContext {
+                    principal: request.principal.clone(),
+                    owner: request.owner.clone(),
+                    policy,
+                    call_log: Arc::clone(&call_log),
+                    journal: lock.map(|_| node.egress.new_journal()),
+                    before_calls: node.before_calls(request.task.as_ref()),
+                    lease: node.task_lease(request.task.as_ref()),
+                    may_call: None,
+                    operations: features.operations,
+                },
+            ),
+        };
+        let first_phase = if lock.is_some() {
+            Phase::SessionLock
+        } else {
+            Phase::Queue
+        };
+        let program_session = request
+            .program
+            .as_ref()
+            .and_then(|program| program.session_id);
+        Ok(Self {
+            origin: program_session
+                .map(Scope::Session)
+                .or_else(|| lock.map(SessionLock::scope)),
+            marker: None,
+            phases: Arc::new(PhaseTimer::start(first_phase, routing_time)),
+            limits,
+            commands: RunCommands::new(node, scope, &calls, limits.output_bytes_max),
+            calls,
+            call_log,
+            client: features.client,
+            features_json,
+            cleanup: if limits.script_timeout_ms_max.is_some() || limits.is_python {
+                CleanupSyntax::default()
+            } else {
+                CleanupSyntax::of(&request.code)
+            },
+            resembles_python: !limits.is_python
+                && super::script_hints::resembles_python(&request.code),
+            could_use_python_template: request.replay_journal.is_none()
+                && (request.target.is_some()
+                    || request
+                        .template
+                        .as_ref()
+                        .is_some_and(|name| !name.is_empty())),
+            workspace: Arc::downgrade(workspace),
+        })
+    }
+
+    /// Whether the future that drives the execution still exists. It may retry a commit after the execution has finished.
+    pub fn is_driven(&self) -> bool {
+        self.workspace.strong_count() > 0
+    }
+
+    /// Charges the run's host calls to `meter`, which exists only once the run is admitted.
+    pub fn charge_calls_to(&mut self, meter: &Arc<MeteredRun>) {
+        if let CallMode::Open(_, calls) = &mut self.calls {
+            calls.may_call = Some(call_quota_check(Arc::clone(meter)));
+        }
+    }
+}
+
+/// Returns a callback that charges each external call to the owner's quota.
+fn call_quota_check(running: Arc<MeteredRun>) -> MayCall {
+    Arc::new(move || {
+        running
+            .count_call()
+            .map_err(|error| Failure::new(FailureCode::CallsLimit, error.to_string()))
+    })
+}

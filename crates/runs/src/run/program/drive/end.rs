@@ -1,0 +1,103 @@
+//! Ends a durable program after its last slice.
+
+use std::sync::Arc;
+
+use cluster::node::ProposeError;
+use futures::FutureExt as _;
+use sessions::{Attempt, AttemptOutcome, Error, Scope};
+
+use super::{Program, UNEXPECTED_REPLAY, set_output};
+use crate::run;
+use crate::run::drive::FinishGuard;
+use crate::run::program::history::collect_output;
+use crate::run::program::step::Step;
+use crate::run::record::ExecutionEnd;
+use crate::run::{RunInputs, Status, StoredReply, outcome};
+use crate::workspace::Workspace;
+
+impl Program<'_> {
+    /// Builds the final result of the whole program, and commits it together with the heap if that is retained.
+    pub(super) async fn end(
+        &self,
+        attempt: Option<Box<Attempt>>,
+        mut reply: StoredReply,
+        workspace: &Arc<Workspace>,
+    ) -> Result<ExecutionEnd, Error> {
+        let FinishGuard { inner, record, .. } = self.guard;
+        reply.warnings.extend(self.delivery.discarded().warnings());
+        reply
+            .warnings
+            .extend(self.pending_calls.table().repeats.warnings(true));
+        let has_completed = reply.status == Status::Completed;
+        reply.warnings.extend(
+            self.pending_calls
+                .table()
+                .cancellation_guard
+                .warning(has_completed),
+        );
+        reply.timeline = self.pending_calls.table().timeline.take_last(self.steps);
+        if self.last_output_step.is_some() {
+            let last = (
+                std::mem::take(&mut reply.output),
+                std::mem::take(&mut reply.calls),
+            );
+            let (output, calls, _) = collect_output(
+                &self.sessions,
+                self.last_output_step,
+                last,
+                self.limits.output_bytes_max,
+                None,
+            )
+            .await?;
+            set_output(&mut reply, &output);
+            reply.calls = calls;
+            record.set_final_output(output);
+        }
+        let Some(attempt) = attempt else {
+            return Ok(reply.into());
+        };
+        if let Some(Scope::Session(session)) = record.context.origin {
+            let overtaken = self
+                .sessions
+                .overtaken_by(session, &self.inbox.task.id)
+                .await?;
+            reply.warnings.extend(overtaken.warning());
+        }
+        let (packs, _references) = workspace.store_packs(&record.owner).await?;
+        let last = Step {
+            task: self.inbox.task.id.clone(),
+            is_last: true,
+            ..Step::default()
+        };
+        let stored = StoredReply {
+            inputs: RunInputs {
+                journal: self
+                    .call_context
+                    .journal
+                    .as_ref()
+                    .and_then(|journal| journal.encode()),
+                files: workspace.file_inputs(),
+                ..self.inputs.clone()
+            },
+            step: self.settings.resumes.then(|| Arc::new(last)),
+            ..reply.clone()
+        };
+        let mut on_unknown = || {
+            inner.finish(
+                record,
+                run::Error::from(Error::Propose(ProposeError::Unknown)),
+            )
+        };
+        match attempt
+            .commit(stored.to_commit(packs), &mut on_unknown)
+            .boxed()
+            .await?
+        {
+            AttemptOutcome::Committed(position) => Ok(ExecutionEnd {
+                position: Some(position),
+                ..outcome::with_commit_hint(reply, true).into()
+            }),
+            AttemptOutcome::Replayed(_) => Err(UNEXPECTED_REPLAY.into()),
+        }
+    }
+}

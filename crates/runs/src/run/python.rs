@@ -1,0 +1,121 @@
+//! The limits and preconditions of Python runs.
+
+use std::time::Duration;
+
+use common::config::{Bound, PerLimit, RunConfig};
+use common::util::json_text;
+use sessions::PythonError;
+
+use super::limits::Limits;
+use super::runs::Inner;
+use super::{Error, ExecutionRequest, LimitOverrides};
+
+/// Enough to load the interpreter and pandas on a slow machine.
+const TIMEOUT_MS: u64 = 120_000;
+/// The code that builds the Python template. The console's notebook recognizes this text.
+pub const PYTHON_SETUP_CODE: &str = "await __import__('_mcp_v8').warm_up()";
+/// Independent of `--timeout-secs-max`, which may be shorter than any build.
+const SETUP_TIMEOUT: Duration = Duration::from_secs(1800);
+
+/// The warning for a run that had to load the interpreter, although the node has a template for that.
+pub(super) const SLOW_START_WARNING: &str = "this run had to load Python, which is slow and takes storage, because its \
+    session or template began without it. Next time, make the session's first run a Python one, or set `template` to \
+    \"python\" in the upload, run or request that creates the session";
+
+/// The warning for a heap whose glue has known faults. Neither an upgrade nor a replay replaces that glue.
+pub(super) const OLD_GLUE_WARNING: &str = "this session or its template began in mcp-v8 0.5.0 or earlier, whose Python can \
+    use the wrong file in large trees, return wrong NumPy integers, and crash in concurrent tasks. Start a new Python \
+    session, and copy the files with `mcp-v8 session cp OLD: NEW:`. If you have your own template, create it again first";
+
+/// The limits of a Python run whose request has no overrides. They lie between the configured defaults and maximums.
+///
+/// The heap and ArrayBuffer limits are not raised: they apply to the whole session, in which JavaScript must still fit.
+pub fn python_defaults(config: &RunConfig) -> PerLimit<u64> {
+    let limits = config.limits;
+    let raised = |bound: Bound, wanted: u64| wanted.max(bound.default).min(bound.max);
+    PerLimit {
+        timeout_ms: raised(limits.timeout_ms, TIMEOUT_MS),
+        memory_mb: raised(limits.memory_mb, config.python_memory_mb),
+        ..limits.map(|bound| bound.default)
+    }
+}
+
+/// Prepares an input or a signal for the code. Only JavaScript needs large integers as strings.
+pub(super) fn json_for_code(json: &str, is_python: bool) -> String {
+    if is_python {
+        json.to_owned()
+    } else {
+        json_text::for_javascript(json).into_owned()
+    }
+}
+
+impl Limits {
+    /// Applies a request's overrides to Python's defaults.
+    pub(super) fn resolve_python(
+        config: &RunConfig,
+        requested: &LimitOverrides,
+    ) -> Result<Self, Error> {
+        let requested = PerLimit::<Option<u64>>::from(*requested);
+        let overrides = requested
+            .zip(python_defaults(config))
+            .map(|(requested, default)| requested.or(Some(default)));
+        Ok(Self {
+            is_python: true,
+            ..Self::resolve(config, &overrides.into())?
+        })
+    }
+}
+
+impl Inner {
+    /// Resolves the limits of a Python request, and checks that this node may run it. [`PythonError::Off`] implies that
+    /// the request is otherwise valid.
+    pub(super) fn python_limits(&self, request: &ExecutionRequest) -> Result<Limits, Error> {
+        // An older member can decode neither the forwarded request nor the task.
+        self.require_level(cluster::state::PYTHON)?;
+        let mut limits = Limits::resolve_python(&self.config, &request.options.limits)?;
+        if is_template_build(request) {
+            limits.run.timeout = limits.run.timeout.max(SETUP_TIMEOUT);
+        } else if request.code == PYTHON_SETUP_CODE {
+            // A replay repeats the build's recorded limit, which the build itself may have exceeded.
+            limits.run.timeout = Duration::from_millis(self.config.limits.timeout_ms.max);
+        }
+        match self.config.python {
+            Some(_) => Ok(limits),
+            None => Err(PythonError::Off.into()),
+        }
+    }
+}
+
+/// In an empty heap without files, the set-up code can run nothing that a caller wrote.
+fn is_template_build(request: &ExecutionRequest) -> bool {
+    request.code == PYTHON_SETUP_CODE
+        && request.owner.is_admin()
+        && request.template.as_deref() == Some("")
+        && request.target.is_none()
+        && request.files.is_none()
+        && request.replies_of.is_none()
+}
+
+impl From<PythonError> for Error {
+    fn from(error: PythonError) -> Self {
+        Self::Session(sessions::Error::Python(error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn defaults_respect_the_operator_and_the_machine() {
+        let mut config = RunConfig::default();
+        let defaults = python_defaults(&config);
+        assert_eq!((defaults.timeout_ms, defaults.memory_mb), (120_000, 1024));
+        config.limits.timeout_ms.max = 40_000;
+        config.python_memory_mb = 400;
+        let defaults = python_defaults(&config);
+        assert_eq!((defaults.timeout_ms, defaults.memory_mb), (40_000, 400));
+        config.limits.memory_mb.default = 512;
+        assert_eq!(python_defaults(&config).memory_mb, 512);
+    }
+}

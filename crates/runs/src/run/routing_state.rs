@@ -1,0 +1,28 @@
+//! The state that accompanies a request from the node that received it to the node that runs it.
+
+use std::time::Duration;
+
+use super::ExecutionId;
+
+/// What routing and earlier attempts have established about a request. A new request has the default state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RoutingState {
+    /// Only look up the result of an earlier attempt and never run the code, because that attempt may have made
+    /// external calls.
+    pub is_lookup_only: bool,
+    /// The run was already sent to another node, and is not handed over again.
+    pub is_handed_over: bool,
+    /// The sender relies on a marker, even if the receiver has not yet seen that all members support them.
+    pub requires_marker: bool,
+    /// The execution whose marker this run may replace. The node that runs the code decides this, so it is never sent.
+    pub replaces_marker: Option<ExecutionId>,
+    /// The time that it took to find the run's node.
+    pub elapsed: Duration,
+}
+
+impl RoutingState {
+    /// Whether the run may still be handed over to another node.
+    pub(crate) fn allows_handover(&self) -> bool {
+        !self.is_handed_over && !self.is_lookup_only
+    }
+}

@@ -1,0 +1,482 @@
+//! [`Runs`], the handle for querying, cancelling and draining this node's executions.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::{Duration, Instant as StdInstant};
+
+use base::erased;
+use cluster::node::Cluster;
+use cluster::proto::TaskRecord;
+use common::caller::Caller;
+use common::config::{ClientAccess, QuotasConfig, RunConfig};
+use common::util::clock::now_ms;
+use egress::Egress;
+use futures::Stream;
+use stored_data::quotas::Quotas;
+use supervisor::{RunLimits, Workers};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+use tracing::Span;
+
+use super::admission::{Admission, ReleasedRunLimits};
+use super::features::FeatureProviders;
+use super::handover::Redirects;
+use super::limits::Limits;
+use super::output::Cursor;
+use super::record::{ExecutionEnd, ExecutionRecord};
+use super::registry::Registry;
+use super::{
+    Commands, CommandsError, Error, Event, Execution, ExecutionId, ExecutionList, ExecutionRequest,
+    Language, ListPage, OutputPage, OutputQuery, RunStats, Status, events, outcome,
+};
+use crate::client_grants::{ClientGrants, Grant, GrantError};
+use crate::metrics;
+use crate::packages::Packages;
+use crate::workspace::Workspaces;
+
+/// This node's executions. Cheap to clone: clones share all state.
+#[derive(Clone)]
+pub struct Runs {
+    pub(super) inner: Arc<Inner>,
+}
+
+pub(super) struct Inner {
+    pub(super) workers: Workers,
+    /// Egress for the code's external calls.
+    pub(super) egress: Egress,
+    pub(super) workspaces: Workspaces,
+    pub(super) feature_providers: FeatureProviders,
+    /// Set if the node runs shell commands.
+    pub(super) commands: OnceLock<Arc<Commands>>,
+    /// Unset when running standalone.
+    grants: OnceLock<ClientGrants>,
+    /// `None` when running standalone, without a node.
+    pub(super) cluster: Option<Cluster>,
+    pub(super) config: RunConfig,
+    pub(super) admission: Arc<Admission>,
+    /// Usage and quotas per owner.
+    pub(super) quotas: Quotas,
+    pub(super) registry: Registry,
+    /// Never lock the registry while holding this lock.
+    pub(super) redirects: Mutex<Redirects>,
+    /// This node's id, set once the cluster has assigned it.
+    pub(super) node: OnceLock<u64>,
+    pub(super) incarnation: u64,
+    draining: AtomicBool,
+    /// Whether an operator has temporarily stopped this node from accepting work.
+    paused: AtomicBool,
+    idle: Notify,
+}
+
+impl Runs {
+    /// Creates a standalone service without a cluster. It uses node id 1.
+    pub fn standalone(
+        workers: Workers,
+        egress: Egress,
+        packages: Packages,
+        config: RunConfig,
+    ) -> Self {
+        let quotas = Quotas::new(QuotasConfig::default());
+        let workspaces = Workspaces::new(&config.workspace, packages, None, std::env::temp_dir());
+        let runs = Self::start(workers, egress, workspaces, config, quotas, None, now_ms());
+        runs.set_node(1);
+        runs
+    }
+
+    /// Creates the service for one node incarnation. It rejects executions until [`Self::set_node`] is called.
+    ///
+    /// Must be called inside a tokio runtime: it spawns a task that evicts expired executions and exits once the last
+    /// handle is dropped.
+    pub fn start(
+        workers: Workers,
+        egress: Egress,
+        workspaces: Workspaces,
+        config: RunConfig,
+        quotas: Quotas,
+        cluster: Option<Cluster>,
+        incarnation: u64,
+    ) -> Self {
+        let memory_bytes = config.limits.memory_mb.default << 20;
+        let released_limits = ReleasedRunLimits {
+            runs_max: config.runs_waiting_max,
+            // Waiting runs have usually allocated little. The rest of the memory is for active runs.
+            bytes_max: config.runs_max as u64 * memory_bytes / 4,
+        };
+        let inner = Arc::new(Inner {
+            admission: Admission::new(config.runs_max, config.queue_max, released_limits),
+            quotas,
+            egress,
+            workspaces,
+            feature_providers: FeatureProviders::default(),
+            cluster,
+            registry: Registry::new(&config),
+            redirects: Mutex::default(),
+            workers,
+            config,
+            commands: OnceLock::new(),
+            grants: OnceLock::new(),
+            node: OnceLock::new(),
+            incarnation,
+            draining: AtomicBool::new(false),
+            paused: AtomicBool::new(false),
+            idle: Notify::new(),
+        });
+        let weak = Arc::downgrade(&inner);
+        let ttl = Duration::from_secs(inner.config.execution_ttl_secs);
+        let period = (ttl / 10).clamp(Duration::from_secs(1), Duration::from_secs(30));
+        erased::spawn(async move {
+            let mut ticks = tokio::time::interval(period);
+            loop {
+                ticks.tick().await;
+                let Some(inner) = weak.upgrade() else {
+                    return;
+                };
+                inner.registry.expire(StdInstant::now());
+            }
+        });
+        Self { inner }
+    }
+
+    /// Lets requests carry the access of a stdio client.
+    pub fn enable_grants(&self, grants: ClientGrants) {
+        self.inner.grants.get_or_init(|| grants);
+    }
+
+    /// The grant for a stdio client's access, or `None` if the node's own access applies.
+    ///
+    /// # Errors
+    /// The access cannot be applied.
+    pub fn grant(
+        &self,
+        access: Option<&Arc<ClientAccess>>,
+    ) -> Result<Option<Arc<Grant>>, GrantError> {
+        let grants = self.inner.grants.get();
+        grants
+            .zip(access)
+            .map(|(grants, access)| grants.get(access))
+            .transpose()
+    }
+
+    /// The access with which a task runs, given the one that it stores.
+    pub fn access_of_task(
+        &self,
+        task: &TaskRecord,
+        stored: Option<Arc<ClientAccess>>,
+    ) -> Result<Option<Arc<ClientAccess>>, Error> {
+        match self.inner.grants.get() {
+            Some(grants) => Ok(grants.access_of_task(task, stored)?),
+            None => Ok(None),
+        }
+    }
+
+    /// The configured quotas and their usage.
+    pub fn quotas(&self) -> &Quotas {
+        &self.inner.quotas
+    }
+
+    /// Keeps run slots free for the owners of the cluster's API keys, even before their first run.
+    pub fn reserve_slots_for_key_owners(&self, cluster: &Cluster) {
+        self.inner
+            .admission
+            .reserve_for(cluster.state().watch_keys());
+    }
+
+    /// Sets the node id that the cluster assigned.
+    ///
+    /// # Panics
+    /// Panics if a different id was already set.
+    pub fn set_node(&self, node: u64) {
+        let known = *self.inner.node.get_or_init(|| node);
+        assert_eq!(known, node, "the node id must not change");
+    }
+
+    /// Validates a request against this node's limits, regardless of the current load.
+    ///
+    /// # Errors
+    /// Fails if the code is too large or a requested limit is out of range.
+    pub fn check(&self, request: &ExecutionRequest) -> Result<(), Error> {
+        let has_peers = || {
+            (self.inner.cluster.as_ref())
+                .is_some_and(|cluster| cluster.state().known_nodes().len() > 1)
+        };
+        let limits = match self.limits(request) {
+            // The cluster assigns the task to a node that has commands.
+            Err(Error::Commands(CommandsError::Off)) if has_peers() => {
+                self.inner.script_limits_anywhere(request)
+            }
+            limits => limits,
+        };
+        limits.map(|_| ())
+    }
+
+    /// Whether code on this node can have external effects, through the network, a writable mount or an optional
+    /// feature. All nodes of a cluster should have the same rules.
+    pub fn may_call_out(&self, access: Option<&ClientAccess>) -> bool {
+        let of_node = || self.inner.egress.is_open() || self.inner.workspaces.has_writable_mount();
+        access.map_or_else(of_node, ClientAccess::may_call_out) || self.features_may_call_out()
+    }
+
+    /// The names of the secrets available to code on this node.
+    pub fn secret_names(&self) -> Vec<String> {
+        self.inner.egress.secret_names()
+    }
+
+    /// Whether this node has a network rule with `approve = true`.
+    pub fn has_approval_rules(&self) -> bool {
+        let policy = self.inner.egress.policy(std::iter::empty());
+        policy.is_ok_and(|policy| policy.has_approval_rules())
+    }
+
+    /// The service that provides files to runs.
+    pub fn workspaces(&self) -> &Workspaces {
+        &self.inner.workspaces
+    }
+
+    /// The configuration of runs.
+    pub fn config(&self) -> &RunConfig {
+        &self.inner.config
+    }
+
+    /// The largest limits that a run may have.
+    pub fn largest_limits(&self) -> RunLimits {
+        Limits::largest(&self.inner.config).run
+    }
+
+    /// What happens to a run in a session in which a task waits.
+    pub fn while_waiting(&self) -> common::config::WhileWaiting {
+        self.inner.config.programs.while_waiting
+    }
+
+    pub(super) fn limits(&self, request: &ExecutionRequest) -> Result<Limits, Error> {
+        let config = &self.inner.config;
+        let bytes = request.code.len() as u64;
+        if bytes > config.code_bytes_max {
+            return Err(Error::CodeTooLarge {
+                bytes,
+                bytes_max: config.code_bytes_max,
+            });
+        }
+        self.check_client_tools(request)?;
+        let uses_tmp = request.files.as_ref().is_some_and(|files| files.uses_tmp());
+        if uses_tmp || request.script.is_some() {
+            self.inner.require_level(cluster::state::COMMAND_OPTIONS)?;
+        }
+        match request.language {
+            Language::Bash => self.inner.script_limits(request),
+            Language::Python => self.inner.python_limits(request),
+            _ => Limits::resolve(config, &request.options.limits),
+        }
+    }
+
+    /// Checks that the caller may see an execution.
+    ///
+    /// # Errors
+    /// Returns [`Error::NotFound`] both for an unknown execution and for another owner's, so that callers cannot tell
+    /// the two apart.
+    pub fn require_visible(&self, caller: &Caller, id: &ExecutionId) -> Result<(), Error> {
+        if caller.can_see(&self.inner.registry.get(id)?.owner) {
+            Ok(())
+        } else {
+            Err(Error::NotFound { id: *id })
+        }
+    }
+
+    /// Waits up to `at_most` for the execution to finish, then returns its current state.
+    pub async fn wait(&self, id: &ExecutionId, at_most: Duration) -> Result<Execution, Error> {
+        let record = self.inner.registry.get(id)?;
+        record.wait_finished(Some(Instant::now() + at_most)).await;
+        Ok(record.view())
+    }
+
+    /// Returns the execution's current state.
+    pub fn get(&self, id: &ExecutionId) -> Result<Execution, Error> {
+        Ok(self.inner.registry.get(id)?.view())
+    }
+
+    /// Lists executions, newest first, without their results and output.
+    pub fn list(&self, page: ListPage) -> ExecutionList {
+        let (records, next) = self.inner.registry.list(&page);
+        ExecutionList {
+            executions: records.iter().map(|record| record.summary()).collect(),
+            next,
+        }
+    }
+
+    /// Returns a page of the execution's console output, and its status.
+    pub fn output(
+        &self,
+        id: &ExecutionId,
+        query: OutputQuery,
+    ) -> Result<(OutputPage, Status), Error> {
+        Ok(self.inner.registry.get(id)?.page(query))
+    }
+
+    /// Streams the execution's past and future console output, followed by an end event.
+    pub fn events(
+        &self,
+        id: &ExecutionId,
+    ) -> Result<impl Stream<Item = Event> + Send + Unpin + 'static + use<>, Error> {
+        self.events_after(id, 0)
+    }
+
+    /// Like [`Self::events`], but resumes after the event numbered `seq`.
+    pub fn events_after(
+        &self,
+        id: &ExecutionId,
+        seq: u64,
+    ) -> Result<impl Stream<Item = Event> + Send + Unpin + 'static + use<>, Error> {
+        let record = self.inner.registry.get(id)?;
+        let cursor = match seq {
+            0 => Cursor::default(),
+            seq => record.cursor_after(seq),
+        };
+        Ok(events::follow(record, cursor))
+    }
+
+    /// Cancels the execution and returns its current status. A queued execution finishes immediately, a running one
+    /// shortly afterwards, and a finished one is unaffected.
+    pub fn cancel(&self, id: &ExecutionId) -> Result<Status, Error> {
+        let record = self.inner.registry.get(id)?;
+        self.inner.cancel(&record);
+        Ok(record.status())
+    }
+
+    /// Cancels the execution, waits up to `at_most` for it to finish, and returns its status.
+    pub async fn cancel_and_wait(
+        &self,
+        id: &ExecutionId,
+        at_most: Duration,
+    ) -> Result<Status, Error> {
+        let record = self.inner.registry.get(id)?;
+        self.inner.cancel(&record);
+        record.wait_finished(Some(Instant::now() + at_most)).await;
+        Ok(record.status())
+    }
+
+    /// Returns the current statistics.
+    pub fn stats(&self) -> RunStats {
+        let (retained, retained_bytes) = self.inner.registry.size();
+        RunStats {
+            queued: self.inner.admission.queued(),
+            running: self.inner.admission.running(),
+            unfinished: self.inner.registry.unfinished_count(),
+            runs_max: self.inner.config.runs_max,
+            queue_max: self.inner.config.queue_max,
+            tasks_waiting_for_session: self.inner.admission.tasks_waiting_for_session(),
+            retained,
+            retained_bytes,
+            draining: self.inner.draining(),
+        }
+    }
+
+    /// Pauses or resumes accepting new executions, at an operator's request.
+    pub fn set_paused(&self, paused: bool) {
+        self.inner.paused.store(paused, Ordering::SeqCst);
+    }
+
+    /// Permanently stops accepting new executions.
+    pub fn begin_drain(&self) {
+        self.inner.draining.store(true, Ordering::SeqCst);
+    }
+
+    /// Whether [`Self::begin_drain`] was called.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.inner.draining.load(Ordering::SeqCst)
+    }
+
+    /// Waits for all executions to finish and cancels those still unfinished at the deadline. Returns how many were
+    /// cancelled.
+    pub async fn drained(&self, deadline: Duration) -> usize {
+        /// A killed process exits almost immediately. This only bounds the wait in case of a bug.
+        const KILL_MAX: Duration = Duration::from_secs(5);
+        if self.idle_until(Instant::now() + deadline).await {
+            return 0;
+        }
+        let left = self.inner.registry.unfinished();
+        for record in &left {
+            record.mark_shutdown();
+            self.inner.cancel(record);
+        }
+        if !self.idle_until(Instant::now() + KILL_MAX).await {
+            tracing::error!(
+                left = self.inner.registry.unfinished_count(),
+                "executions did not finish after being cancelled"
+            );
+        }
+        left.len()
+    }
+
+    async fn idle_until(&self, deadline: Instant) -> bool {
+        loop {
+            let notified = self.inner.idle.notified();
+            tokio::pin!(notified);
+            notified.as_mut().enable();
+            if self.inner.registry.unfinished_count() == 0 {
+                return true;
+            }
+            if tokio::time::timeout_at(deadline, notified).await.is_err() {
+                return false;
+            }
+        }
+    }
+}
+
+impl Inner {
+    pub(super) fn draining(&self) -> bool {
+        self.draining.load(Ordering::SeqCst) || self.paused.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn cancel(&self, record: &Arc<ExecutionRecord>) {
+        record.cancel.cancel();
+        if record.status() == Status::Queued {
+            self.finish(record, outcome::cancelled());
+        }
+    }
+
+    /// Finishes the execution, unless it has already finished.
+    pub(super) fn finish(&self, record: &Arc<ExecutionRecord>, end: impl Into<ExecutionEnd>) {
+        let mut end = end.into();
+        let duration = end.duration;
+        if end.reply.status == Status::Cancelled && record.is_stopped_by_shutdown() {
+            end = ExecutionEnd {
+                duration,
+                ..outcome::node_stopped().into()
+            };
+        }
+        if end.reply.status == Status::Cancelled
+            && let Some(error) = record.over_quota.get()
+        {
+            end = ExecutionEnd {
+                duration,
+                ..outcome::over_quota(error).into()
+            };
+        }
+        if !record.is_committed.load(Ordering::Relaxed)
+            && let Some(error) = record.marker_error()
+        {
+            end = error.into();
+        } else if record
+            .context
+            .marker
+            .as_ref()
+            .is_some_and(|marker| marker.is_pending())
+        {
+            let warning = "a call was not sent, because the run ended before the cluster had recorded its idempotency key";
+            end.reply.warnings.push(warning.to_owned());
+        }
+        end.reply
+            .warnings
+            .extend(record.context.call_log.repeats.take_warnings());
+        let status = end.reply.status;
+        let Some(retained_bytes) = record.finish(end) else {
+            return;
+        };
+        Span::current().record("status", status.as_str());
+        tracing::debug!(execution_id = %record.id, status = status.as_str(), "execution finished");
+        metrics::execution_finished(status.as_str(), duration, record.output_bytes_total());
+        self.registry.finished(record, retained_bytes);
+        if self.draining.load(Ordering::SeqCst) && self.registry.unfinished_count() == 0 {
+            self.idle.notify_waiters();
+        }
+    }
+}

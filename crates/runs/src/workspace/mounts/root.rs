@@ -1,0 +1,301 @@
+//! File operations that are confined to one mounted directory.
+
+use std::ffi::OsStr;
+use std::fs::{File, FileTimes};
+use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
+use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use common::config::ProjectAccess;
+use rustix::fs::{self, AtFlags, Dir, Mode, OFlags, ResolveFlags};
+use rustix::io::Errno;
+use serde::Serialize;
+use stored_data::blobs::PACK_BYTES_MAX;
+
+use crate::workspace::Failure;
+
+/// Maximum number of entries in a directory listing. Listing a larger directory fails.
+const NAMES_MAX: usize = 100_000;
+
+/// A mounted directory. The kernel resolves every path beneath it, so neither `..` nor a symbolic link can escape, even
+/// if the directory is modified concurrently.
+pub(super) struct Root {
+    directory: OwnedFd,
+    /// The projects directory and the run's access to it, if that is restricted.
+    projects: Option<(PathBuf, ProjectAccess)>,
+}
+
+/// The metadata of a directory entry.
+#[derive(Serialize)]
+pub struct EntryMetadata {
+    number: u64,
+    pub mode: u32,
+    links: u64,
+    pub size: u64,
+    read_ms: f64,
+    written_ms: f64,
+    changed_ms: f64,
+    /// The target of a symbolic link.
+    pub target: Option<String>,
+    pub leads_out: bool,
+}
+
+/// The contents of a directory.
+#[derive(Default)]
+pub struct Listing {
+    pub entries: Vec<(String, EntryMetadata)>,
+    /// The entries whose name or link target is not UTF-8.
+    pub omitted: Vec<PathBuf>,
+}
+
+impl Root {
+    pub fn open(directory: &Path) -> Result<Self, Failure> {
+        let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
+        Ok(Self {
+            directory: fs::open(directory, flags, Mode::empty())?,
+            projects: None,
+        })
+    }
+
+    /// Makes the projects that `access` excludes appear not to exist.
+    pub fn restricted_to(mut self, access: &ProjectAccess) -> Self {
+        self.projects = access.restricted_root().map(|root| (root, access.clone()));
+        self
+    }
+
+    /// Checks an open file, or its entry `name`. The kernel reports where the file really is, which covers links from
+    /// other projects and mounts that overlap with the projects directory.
+    fn require_visible(&self, file: File, name: Option<&str>) -> Result<File, Failure> {
+        if let Some((root, access)) = &self.projects {
+            let mut path = std::fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
+            path.extend(name);
+            if !access.allows_path(root, &path) {
+                return Err(Errno::NOENT.into());
+            }
+            // Renaming the projects directory would move its projects out of the restriction.
+            if name.is_some() && root.starts_with(&path) {
+                return Err(Errno::BUSY.into());
+            }
+        }
+        Ok(file)
+    }
+
+    fn open_beneath(&self, path: &str, flags: OFlags, mode: u32) -> Result<File, Failure> {
+        let rules = ResolveFlags::BENEATH | ResolveFlags::NO_MAGICLINKS;
+        match fs::openat2(
+            &self.directory,
+            path,
+            flags | OFlags::CLOEXEC,
+            permissions(mode),
+            rules,
+        ) {
+            Ok(file) => self.require_visible(file.into(), None),
+            Err(Errno::XDEV) => Err(escape_error()),
+            Err(Errno::NOSYS) => Err(Failure::io("mounts require openat2 (Linux 5.6 or later)")),
+            Err(errno) => Err(errno.into()),
+        }
+    }
+
+    /// Opens only a regular file or a directory. Opening a device may have side effects, and a pipe may block.
+    fn open_regular(&self, path: &str, flags: OFlags) -> Result<File, Failure> {
+        let checked = |file: File| match file.metadata()? {
+            it if it.is_file() || it.is_dir() => Ok(file),
+            _ => Err(Failure::new(
+                "EACCES",
+                "it is neither a file nor a directory",
+            )),
+        };
+        checked(self.open_beneath(path, OFlags::PATH, 0)?)?;
+        checked(self.open_beneath(path, flags | OFlags::NONBLOCK | OFlags::NOCTTY, 0)?)
+    }
+
+    /// Opens a path's parent directory and returns it with the last component.
+    fn open_parent<'a>(&self, path: &'a str) -> Result<(File, &'a str), Failure> {
+        match path.rsplit_once('/').unwrap_or((".", path)) {
+            (_, "" | "." | "..") => Err(Errno::BUSY.into()),
+            (directory, name) => {
+                let parent = self.open_beneath(directory, OFlags::PATH | OFlags::DIRECTORY, 0)?;
+                Ok((self.require_visible(parent, Some(name))?, name))
+            }
+        }
+    }
+
+    pub fn stat(&self, path: &str) -> Result<EntryMetadata, Failure> {
+        let file = self.open_beneath(path, OFlags::PATH | OFlags::NOFOLLOW, 0)?;
+        let it = file.metadata()?;
+        let target = it
+            .is_symlink()
+            .then(|| fs::readlinkat(&file, "", Vec::new()));
+        let ms = |seconds: i64, nanoseconds: i64| seconds as f64 * 1e3 + nanoseconds as f64 / 1e6;
+        Ok(EntryMetadata {
+            number: it.ino(),
+            mode: it.mode(),
+            links: it.nlink(),
+            size: it.len(),
+            read_ms: ms(it.atime(), it.atime_nsec()),
+            written_ms: ms(it.mtime(), it.mtime_nsec()),
+            changed_ms: ms(it.ctime(), it.ctime_nsec()),
+            target: target
+                .transpose()?
+                .map(|target| target.into_string().map_err(|_| encoding_error()))
+                .transpose()?,
+            leads_out: it.is_symlink()
+                && self.open_beneath(path, OFlags::PATH, 0).err() == Some(escape_error()),
+        })
+    }
+
+    /// Lists a directory, skipping entries that disappear during the listing.
+    pub fn list(&self, path: &str) -> Result<Listing, Failure> {
+        let mut listing = Listing::default();
+        for entry in Dir::new(self.open_beneath(path, OFlags::DIRECTORY, 0)?)? {
+            if listing.entries.len() + listing.omitted.len() == NAMES_MAX {
+                return Err(Failure::io(format!(
+                    "the directory has more than {NAMES_MAX} entries"
+                )));
+            }
+            let entry = entry?;
+            let raw_name = OsStr::from_bytes(entry.file_name().to_bytes());
+            let entry_path = format!("{path}/{}", raw_name.display());
+            match raw_name.to_str() {
+                Some("." | "..") => {}
+                Some(name) => match self.stat(&entry_path) {
+                    Ok(metadata) => listing.entries.push((name.to_owned(), metadata)),
+                    Err(failure) if failure == encoding_error() => {
+                        listing.omitted.push(name.into())
+                    }
+                    Err(_) => {}
+                },
+                // A warning must not name a project that the run may not see.
+                None if self.open_parent(&entry_path).is_err() => {}
+                None => listing.omitted.push(raw_name.into()),
+            }
+        }
+        Ok(listing)
+    }
+
+    pub fn read(&self, path: &str, position: u64, length: u64) -> Result<Vec<u8>, Failure> {
+        let mut file = self.open_regular(path, OFlags::RDONLY)?;
+        let length = length.min(PACK_BYTES_MAX as u64);
+        let mut bytes = Vec::with_capacity(length as usize);
+        file.seek(SeekFrom::Start(position))?;
+        file.take(length).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    pub fn write(&self, path: &str, position: Option<u64>, bytes: &[u8]) -> Result<(), Failure> {
+        match position {
+            Some(position) => self
+                .open_regular(path, OFlags::WRONLY)?
+                .write_all_at(bytes, position)?,
+            None => self
+                .open_regular(path, OFlags::WRONLY | OFlags::APPEND)?
+                .write_all(bytes)?,
+        }
+        Ok(())
+    }
+
+    pub fn resize(&self, path: &str, size: u64) -> Result<(), Failure> {
+        Ok(self.open_regular(path, OFlags::WRONLY)?.set_len(size)?)
+    }
+
+    pub fn make_file(&self, path: &str, mode: u32, is_new: bool) -> Result<(), Failure> {
+        if self.projects.is_some() {
+            self.open_parent(path)?;
+        }
+        match self.open_beneath(path, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL, mode) {
+            Err(failure) if failure == Errno::EXIST.into() && !is_new => Ok(()),
+            // Override the node's private umask, because other users need to read these files. The file stays
+            // writable by its owner because each write reopens it.
+            made => Ok(fs::fchmod(made?, permissions(mode | 0o200))?),
+        }
+    }
+
+    pub fn make_directory(&self, path: &str, mode: u32) -> Result<(), Failure> {
+        let (directory, name) = self.open_parent(path)?;
+        fs::mkdirat(directory, name, Mode::RWXU)?;
+        self.set_mode(path, mode)
+    }
+
+    pub fn remove(&self, path: &str, is_directory: bool) -> Result<(), Failure> {
+        let (directory, name) = self.open_parent(path)?;
+        let flags = if is_directory {
+            AtFlags::REMOVEDIR
+        } else {
+            AtFlags::empty()
+        };
+        Ok(fs::unlinkat(directory, name, flags)?)
+    }
+
+    pub fn rename(&self, from: &str, to: &str) -> Result<(), Failure> {
+        let (from, to) = (self.open_parent(from)?, self.open_parent(to)?);
+        Ok(fs::renameat(from.0, from.1, to.0, to.1)?)
+    }
+
+    pub fn set_mode(&self, path: &str, mode: u32) -> Result<(), Failure> {
+        Ok(fs::fchmod(
+            self.open_regular(path, OFlags::RDONLY)?,
+            permissions(mode),
+        )?)
+    }
+
+    pub fn set_times(&self, path: &str, read_ms: f64, written_ms: f64) -> Result<(), Failure> {
+        // A float-to-integer cast saturates.
+        let time = |ms: f64| UNIX_EPOCH + Duration::from_micros((ms * 1e3) as u64);
+        let times = FileTimes::new()
+            .set_accessed(time(read_ms))
+            .set_modified(time(written_ms));
+        Ok(self.open_regular(path, OFlags::RDONLY)?.set_times(times)?)
+    }
+}
+
+/// Keeps only the permission bits, so that code can never set setuid or setgid.
+fn permissions(mode: u32) -> Mode {
+    Mode::from_raw_mode(mode & 0o777)
+}
+
+fn encoding_error() -> Failure {
+    Failure::new("EILSEQ", "the target of the link is not valid UTF-8")
+}
+
+fn escape_error() -> Failure {
+    Failure::new("EACCES", "the path points outside the mounted directory")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A worker resolves links itself, so only a compromised worker would send such a path.
+    #[test]
+    fn paths_cannot_escape_mount() {
+        let all = tempfile::tempdir().expect("a directory");
+        let (inner, beside) = (all.path().join("inner"), all.path().join("beside"));
+        std::fs::create_dir(&inner).expect("a directory");
+        std::fs::write(&beside, "kept").expect("a file");
+        std::fs::write(inner.join("own"), "own").expect("a file");
+        std::os::unix::fs::symlink("..", inner.join("up")).expect("a link");
+        let root = Root::open(&inner).expect("the directory exists");
+        assert_eq!(root.read("own", 1, 9), Ok(b"wn".to_vec()));
+        for path in ["../beside", "up/beside", beside.to_str().expect("text")] {
+            for tried in [
+                root.read(path, 0, 9).map(drop),
+                root.stat(path).map(drop),
+                root.write(path, None, b"x"),
+                root.make_file(path, 0o644, false),
+                root.make_directory(path, 0o755),
+                root.rename("own", path),
+                root.remove(path, false),
+                root.set_mode(path, 0),
+            ] {
+                assert_eq!(tried, Err(escape_error()), "{path}");
+            }
+        }
+        assert_eq!(
+            std::fs::read(beside).expect("the file still exists"),
+            b"kept"
+        );
+    }
+}

@@ -1,0 +1,202 @@
+//! Creates sessions, either empty or forked from an existing heap.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use base::erased::boxed;
+use cluster::proto::command::Kind;
+use cluster::proto::reply::Outcome;
+use cluster::proto::{CreateSession, HostList, SessionRecord};
+use cluster::state::{COMMAND_OPTIONS, SESSION_IDENTITY, are_labels};
+use common::caller::Caller;
+use stored_data::internal_error::BrokenInvariant;
+
+use crate::allowlists::Allowlists;
+use crate::ownership::check_name;
+use crate::{CreationKey, Error, HeapId, Point, SessionInfo, Sessions};
+
+/// The options of a new session. They are permanent, and forks inherit the allowlists and `persist_tmp`.
+#[derive(Clone, Debug, Default)]
+pub struct SessionOptions {
+    /// The restrictions of hosts and tools.
+    pub allowlists: Allowlists,
+    /// Whether `/tmp` and the home directory of commands are session files. `None` leaves that to the node.
+    pub persist_tmp: Option<bool>,
+    /// Key-value pairs for filtering.
+    pub labels: BTreeMap<String, String>,
+    /// The session is deleted once it has been unused for this many seconds.
+    pub idle_secs: Option<u64>,
+    /// Makes a repeated creation return the same session.
+    pub key: Option<CreationKey>,
+}
+
+impl SessionOptions {
+    fn check(&self) -> Result<(), Error> {
+        if !are_labels(&self.labels) {
+            return Err(Error::Field {
+                field: "labels",
+                reason: "can have at most 16 entries, with names of 1 to 64 bytes and values of up to 64 bytes, \
+                         without control characters",
+            });
+        }
+        if self.idle_secs == Some(0) {
+            return Err(Error::Field {
+                field: "idle_secs",
+                reason: "must be at least 1; omit it for a session without its own timeout",
+            });
+        }
+        Ok(())
+    }
+}
+
+/// The initial heap, engine and options of a new session.
+pub(crate) struct InitialState {
+    pub heap: Option<HeapId>,
+    pub engine_id: Vec<u8>,
+    pub options: SessionOptions,
+}
+
+/// Converts the host allowlists of a record to plain lists.
+pub(crate) fn hosts(lists: Vec<HostList>) -> Vec<Vec<String>> {
+    lists.into_iter().map(|list| list.hosts).collect()
+}
+
+/// Reads the restrictions in a session's record.
+pub(crate) fn allowlists_of(record: &SessionRecord) -> Allowlists {
+    Allowlists {
+        net: hosts(record.allow_net.clone()),
+        tools: hosts(record.allow_tools.clone()),
+    }
+}
+
+fn stored(lists: Vec<Vec<String>>) -> Vec<HostList> {
+    lists.into_iter().map(|hosts| HostList { hosts }).collect()
+}
+
+impl Sessions {
+    /// Whether all members of the cluster know [`SessionOptions::persist_tmp`].
+    pub fn supports_persist_tmp(&self) -> bool {
+        self.inner
+            .cluster
+            .state()
+            .member_below(COMMAND_OPTIONS)
+            .is_none()
+    }
+
+    /// Creates a session, either empty or forked from a point in another session's history.
+    ///
+    /// # Errors
+    /// Fails if the name is invalid or taken, the source is not found, or the cluster rejects or fails the write.
+    #[boxed]
+    pub async fn create(
+        &self,
+        caller: &Caller,
+        name: String,
+        from: Option<(&str, Point)>,
+        options: Option<SessionOptions>,
+    ) -> Result<SessionInfo, Error> {
+        check_name(&name)?;
+        let deadline = caller.deadline();
+        let inner = &self.inner;
+        let mut options = options.unwrap_or_default();
+        let (heap, engine_id) = match from {
+            Some((source, point)) => {
+                let record = self.record(caller, source).await?;
+                // A fork inherits the restrictions of its source.
+                options.allowlists = options.allowlists.and(allowlists_of(&record));
+                options.persist_tmp = options.persist_tmp.or(record.persist_tmp);
+                match self.heap_at(caller, &record, point).await? {
+                    // The heap may belong to another session, and therefore to another engine.
+                    Some(heap) => (Some(heap), self.commit_at(heap).await?.engine_id),
+                    None => (None, record.engine_id),
+                }
+            }
+            None => {
+                inner.register_engine().await?;
+                (None, inner.engines.own().id().0.to_vec())
+            }
+        };
+        let begins = InitialState {
+            heap,
+            engine_id,
+            options,
+        };
+        self.create_at(caller, &name, begins, deadline).await
+    }
+
+    /// Creates a session whose head is `heap`.
+    ///
+    /// # Errors
+    /// Fails if the name is invalid or taken, the heap is not found, or the cluster rejects or fails the write.
+    pub async fn create_from_heap(
+        &self,
+        caller: &Caller,
+        name: String,
+        heap: HeapId,
+        options: Option<SessionOptions>,
+    ) -> Result<SessionInfo, Error> {
+        check_name(&name)?;
+        let deadline = caller.deadline();
+        self.inner.cluster.linearizable(deadline).await?;
+        self.require_heap_access(&caller.owner, heap).await?;
+        let begins = InitialState {
+            heap: Some(heap),
+            engine_id: self.commit_at(heap).await?.engine_id,
+            options: options.unwrap_or_default(),
+        };
+        self.create_at(caller, &name, begins, deadline).await
+    }
+
+    pub(crate) async fn create_at(
+        &self,
+        caller: &Caller,
+        name: &str,
+        begins: InitialState,
+        deadline: Instant,
+    ) -> Result<SessionInfo, Error> {
+        let InitialState {
+            heap,
+            engine_id,
+            options,
+        } = begins;
+        options.check()?;
+        self.inner.refuse_suspended(&engine_id)?;
+        if heap.is_some() {
+            self.require_allowed_engine(&engine_id).await?;
+        }
+        // Earlier releases ignore the Idempotency-Key header here, so it must not cause failures during an upgrade.
+        let stores_keys = self
+            .inner
+            .cluster
+            .state()
+            .member_below(SESSION_IDENTITY)
+            .is_none();
+        let key = options.key.filter(|_| stores_keys).unwrap_or_default();
+        let name = caller.name(name);
+        let mut session_id = vec![0; 16];
+        getrandom::fill(&mut session_id).expect("the kernel provides random bytes");
+        let create = Kind::CreateSession(CreateSession {
+            session_id,
+            name: name.as_stored().to_owned(),
+            heap_id: HeapId::to_record(heap),
+            engine_id,
+            allow_net: stored(options.allowlists.net),
+            allow_tools: stored(options.allowlists.tools),
+            persist_tmp: options.persist_tmp,
+            labels: options.labels,
+            idle_secs: options.idle_secs.unwrap_or(0),
+            idempotency_key: key.key,
+            request_digest: key.request_digest,
+        });
+        let written = self.write_with_outcome(caller, create, &name, heap, deadline);
+        let (_, Outcome::SessionClaimed(created)) = written.await? else {
+            return Err(BrokenInvariant("CreateSession had an unexpected outcome").into());
+        };
+        let mut session = self
+            .describe_created(caller, &created.session_id, deadline)
+            .await
+            .map_err(Error::after_commit)?;
+        session.warnings.extend(self.fork_warning(heap).await);
+        Ok(session)
+    }
+}

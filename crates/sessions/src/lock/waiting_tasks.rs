@@ -1,0 +1,138 @@
+//! Orders a session's runs against its unfinished durable programs.
+//!
+//! After its first step, a program works in a fork. Its changes enter the session only if no run has moved the session
+//! by then. So a run waits for a program that holds the session, and otherwise is refused or gets a warning.
+
+use std::time::Duration;
+
+use base::erased::boxed;
+use cluster::proto::TaskRecord;
+use common::config::WhileWaiting;
+use common::util::clock::now_ms;
+
+use super::{Kind, SessionLock, StatefulRun};
+use crate::{Error, SessionId, Sessions};
+
+/// How often a run checks a hold that may have expired, or ended by a reset.
+const HOLD_POLL_PERIOD: Duration = Duration::from_millis(250);
+
+/// The programs whose changes will stay out of a session if a run is committed now.
+#[derive(Default)]
+pub struct WaitingTasks(Vec<TaskRecord>);
+
+impl WaitingTasks {
+    /// The warning for the run that overtakes them.
+    pub fn warning(&self) -> Option<String> {
+        let ids: Vec<_> = self.0.iter().map(|task| task.id.as_str()).collect();
+        (!ids.is_empty()).then(|| {
+            format!(
+                "this run overtook task {}, which is still waiting in this session: that task continues, but its variables and \
+                 files will not enter the session; use a fork for other work while a task waits",
+                ids.join(" and task ")
+            )
+        })
+    }
+
+    /// Fails if there is a task that a new run would not wait for.
+    ///
+    /// # Errors
+    /// [`Error::TaskWaiting`] names the first such task.
+    pub fn refuse_overtaking(&self) -> Result<(), Error> {
+        match self.0.iter().find(|task| !task.holds_session(now_ms())) {
+            Some(task) => Err(Error::TaskWaiting {
+                task: task.id.clone(),
+            }),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Sessions {
+    /// Reads a session's waiting tasks from this node's state.
+    pub async fn waiting_tasks(&self, session_id: &[u8]) -> Result<WaitingTasks, Error> {
+        let state = self.inner.cluster.state();
+        let session = state.session(session_id).await?.unwrap_or_default();
+        let mut tasks = Vec::new();
+        for id in &session.waiting_tasks {
+            tasks.extend(
+                state
+                    .task(id)
+                    .await?
+                    .filter(|task| task.can_advance(&session)),
+            );
+        }
+        Ok(WaitingTasks(tasks))
+    }
+
+    /// Returns the other tasks that the end of `task` overtakes. There are none if it was overtaken itself.
+    #[boxed]
+    pub async fn overtaken_by(
+        &self,
+        session_id: SessionId,
+        task: &str,
+    ) -> Result<WaitingTasks, Error> {
+        let mut others = self.waiting_tasks(&session_id.0).await?;
+        others.0.retain(|other| other.id != task);
+        if !others.0.is_empty()
+            && let Some(program) = self
+                .inner
+                .cluster
+                .state()
+                .task(task)
+                .await?
+                .and_then(|task| task.program)
+        {
+            others.0.retain(|other| {
+                !program.cancelling
+                    && other
+                        .program
+                        .as_ref()
+                        .is_some_and(|other| other.session_heap == program.session_heap)
+            });
+        }
+        Ok(others)
+    }
+}
+
+impl SessionLock {
+    /// Waits for the lock, and then until no program holds the session. Returns the tasks that the run will overtake.
+    ///
+    /// # Errors
+    /// Fails if `while_waiting` refuses the run, and as [`Self::wait`] does.
+    #[boxed]
+    pub async fn wait_for_turn(
+        &mut self,
+        run: &StatefulRun,
+        while_waiting: WhileWaiting,
+    ) -> Result<WaitingTasks, Error> {
+        self.wait().await?;
+        let Kind::Session { id, .. } = self.kind else {
+            return Ok(WaitingTasks::default());
+        };
+        let scope = self.scope();
+        let sessions = &self.sessions;
+        let inner = &sessions.inner;
+        let is_free = sessions.waiting_tasks(&id.0).await?.0.is_empty();
+        if is_free
+            || run.is_lookup_only
+            || inner.find_by_idempotency_key(&scope, run).await?.is_some()
+        {
+            return Ok(WaitingTasks::default());
+        }
+        // The caller may just have cancelled the task, or got its result, through another node.
+        sessions.refresh().await?;
+        loop {
+            let waiting = sessions.waiting_tasks(&id.0).await?;
+            if while_waiting == WhileWaiting::Refuse {
+                waiting.refuse_overtaking()?;
+            }
+            let Some(holder) = waiting.0.iter().find(|task| task.holds_session(now_ms())) else {
+                return Ok(waiting);
+            };
+            let mut changes = inner.cluster.state().watch_task(&holder.id);
+            let _ = inner
+                .unless_stalled(tokio::time::timeout(HOLD_POLL_PERIOD, changes.changed()))
+                .await?;
+        }
+    }
+}

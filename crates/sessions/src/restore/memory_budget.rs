@@ -1,0 +1,98 @@
+//! The node's memory budget for restoring heaps. Restores wait for their share, so that many large ones cannot
+//! exhaust the node's memory.
+
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use crate::Error;
+
+/// Concurrent restores may together use the node's memory divided by this value.
+const SHARE: u64 = 4;
+/// One heap may use the node's memory divided by this value, because the node and the process each hold a copy.
+const LARGEST_SHARE: u64 = 2;
+
+/// The memory budget that restores share.
+pub struct RestoreBudget {
+    free_mb: Semaphore,
+    together_mb: u32,
+    /// The largest heap that this node can restore.
+    pub largest: HeapSizeLimit,
+}
+
+/// The maximum memory that one heap may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeapSizeLimit {
+    mb: u64,
+}
+
+impl HeapSizeLimit {
+    /// Checks that a heap of `bytes` fits.
+    ///
+    /// # Errors
+    /// Returns [`Error::TooLarge`] if the size exceeds the limit.
+    pub fn fits(self, bytes: u64) -> Result<(), Error> {
+        let (mb, mb_max) = (bytes >> 20, self.mb);
+        match mb > mb_max {
+            true => Err(Error::TooLarge { mb, mb_max }),
+            false => Ok(()),
+        }
+    }
+}
+
+impl RestoreBudget {
+    /// Creates the budget for a node that may use `memory_bytes` of memory.
+    pub fn new(memory_bytes: u64) -> Self {
+        let memory_mb = memory_bytes >> 20;
+        let together_mb = u32::try_from(memory_mb / SHARE).unwrap_or(u32::MAX).max(1);
+        let permits = (together_mb as usize).min(Semaphore::MAX_PERMITS);
+        Self {
+            free_mb: Semaphore::new(permits),
+            together_mb,
+            largest: HeapSizeLimit {
+                mb: memory_mb / LARGEST_SHARE,
+            },
+        }
+    }
+
+    /// Reserves memory for optional work without waiting. Returns `None` unless the full amount is free.
+    pub fn try_take(&self, bytes: u64) -> Option<SemaphorePermit<'_>> {
+        let mb = u32::try_from((bytes >> 20) + 1).ok()?;
+        self.free_mb.try_acquire_many(mb).ok()
+    }
+
+    /// Waits until `bytes` of memory are free and reserves them. A request larger than the budget takes all of it.
+    pub async fn take(&self, bytes: u64) -> SemaphorePermit<'_> {
+        let mb = u32::try_from((bytes >> 20) + 1).unwrap_or(u32::MAX);
+        let permit = self.free_mb.acquire_many(mb.min(self.together_mb));
+        permit.await.expect("the semaphore is never closed")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn waits_for_budget_and_rejects_oversized_heap() {
+        let budget = RestoreBudget::new(400 << 20);
+        let take = |mb: u64| budget.take(mb << 20);
+
+        let both = (take(40).await, take(40).await);
+        assert!(take(40).now_or_never().is_none());
+        assert!(budget.try_take(40 << 20).is_none() && budget.try_take(1 << 20).is_some());
+        drop(both);
+        assert!(budget.try_take(1000 << 20).is_none());
+        let alone = take(1000).now_or_never().expect("the whole budget is free");
+        assert!(take(0).now_or_never().is_none());
+        drop(alone);
+        assert!(take(0).now_or_never().is_some());
+
+        assert_eq!(budget.largest.fits(200 << 20), Ok(()));
+        let too_large = Error::TooLarge {
+            mb: 201,
+            mb_max: 200,
+        };
+        assert_eq!(budget.largest.fits(201 << 20), Err(too_large));
+    }
+}

@@ -1,0 +1,502 @@
+//! Tasks: background runs that survive node failures.
+//!
+//! A task is committed to the cluster's log before its creator gets a response. The leader assigns it to a node with a
+//! fence. `runner` runs the tasks assigned to this node and reports each result, which is accepted only with the
+//! current fence. In a session, the run's effect and the task's result are a single command, so a result is recorded
+//! exactly once. A task that waits or makes external calls commits steps and resumes from the latest one; see
+//! [`runs::run::program`].
+
+mod agent;
+pub mod approvals;
+mod claims;
+mod create;
+mod end;
+mod error;
+mod filter;
+mod follow;
+#[cfg(test)]
+#[path = "../../runs/src/run/golden_requests.rs"]
+mod golden_requests;
+mod metrics;
+mod overtaking;
+mod parking;
+mod progress;
+mod rate_limiter;
+mod record;
+mod requirements;
+mod rerun;
+mod runner;
+mod schedules;
+mod signals;
+mod step_index;
+mod steps;
+mod stop;
+mod timeline;
+mod types;
+mod unfinished;
+pub mod webhook;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use base::erased::boxed;
+use base::names::Name;
+use cluster::node::Cluster;
+use cluster::proto::command::Kind;
+use cluster::proto::hand_over::What;
+use cluster::proto::{DeleteTask, HandOver, Reason, Refused, TaskRecord};
+use cluster::state::{PAGE_ROWS_MAX, TRANSFERRED_TASKS};
+use common::audit::AuditNote;
+use common::caller::{Caller, Owner, Role, Scope};
+use common::config::TasksConfig;
+use common::util::clock::now_ms;
+use runs::executions::Executions;
+use runs::run::{ExecutionId, StoredReply};
+use sessions::{Fence, TaskFence};
+use storage::BlobId;
+use stored_data::blobs::Blobs;
+use stored_data::internal_error::RecordKey;
+use stored_data::proposal::Proposal;
+use stored_data::quotas::OverQuota;
+
+pub use self::agent::AgentLoopHandler;
+pub use self::claims::{ClaimRequest, ClaimState, ClaimedCalls, WaitingClientCall};
+pub use self::create::{CreatedTask, EarlierAttempt};
+pub use self::error::{Error, StateConflict};
+pub use self::follow::TaskWatcher;
+use self::follow::WatchedState;
+pub use self::metrics::TaskMetrics;
+pub use self::progress::{MalformedQuestionId, Progress, QuestionId};
+use self::rate_limiter::TaskRateLimiter;
+use self::record::LongRequest;
+pub use self::runner::Runner;
+pub use self::signals::Signal;
+use self::step_index::StepIndex;
+pub use self::steps::TaskLog;
+pub use self::timeline::TimelinePage;
+pub use self::types::{
+    FailedAttempt, MalformedTaskCursor, MalformedTaskId, NewTask, Task, TaskCursor, TaskFilter,
+    TaskId, TaskPage, TaskStatus, When,
+};
+
+/// Maximum number of retries of a task.
+pub const RETRIES_MAX: u32 = 100;
+/// Maximum delay before a retry, in milliseconds: one day.
+pub const PAUSE_MS_MAX: u64 = 24 * 3600 * 1000;
+/// Maximum start delay or deadline of a task, in milliseconds: ten years.
+pub const WAIT_MS_MAX: u64 = 3650 * 24 * 3600 * 1000;
+/// Maximum number of tasks scanned for one page, however few match the filter.
+const SCANNED_MAX: usize = 10_000;
+/// Maximum size of an approval's arguments in a task. The list of approvals has longer ones.
+const APPROVAL_ARGUMENTS_BYTES_MAX: usize = 16 << 10;
+
+/// The tasks of the cluster. Cheap to clone.
+#[derive(Clone)]
+pub struct Tasks {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    cluster: Cluster,
+    executions: Executions,
+    blobs: Blobs,
+    config: TasksConfig,
+    pace: TaskRateLimiter,
+    metrics: TaskMetrics,
+    step_index: StepIndex,
+    is_kept: bool,
+}
+
+impl Tasks {
+    /// Creates the service. `is_kept` says whether the node stores tasks on a persistent disk.
+    pub fn new(
+        cluster: Cluster,
+        executions: Executions,
+        blobs: Blobs,
+        config: TasksConfig,
+        is_kept: bool,
+    ) -> Self {
+        Self {
+            inner: Arc::new(Inner {
+                pace: TaskRateLimiter::new(config.per_second_max),
+                metrics: TaskMetrics::new(),
+                step_index: StepIndex::new(),
+                cluster,
+                executions,
+                blobs,
+                config,
+                is_kept,
+            }),
+        }
+    }
+
+    /// Returns a task with the report of its last attempt, after waiting up to `wait` for the task to finish.
+    ///
+    /// # Errors
+    /// Fails if the task does not exist for this caller, or if the state or one of the task's blobs cannot be read.
+    #[boxed]
+    pub async fn get(&self, caller: &Caller, id: &TaskId, wait: Duration) -> Result<Task, Error> {
+        self.wait_for(caller, id, wait, |_, _| false).await
+    }
+
+    /// Like [`Self::get`], but also stops waiting while the task has an open question, or when it requests an approval.
+    ///
+    /// # Errors
+    /// Fails for the same reasons as [`Self::get`].
+    #[boxed]
+    pub async fn get_or_question(
+        &self,
+        caller: &Caller,
+        id: &TaskId,
+        wait: Duration,
+    ) -> Result<Task, Error> {
+        let stops = |first: &WatchedState, now: &WatchedState| {
+            !now.questions.is_empty()
+                || now.approvals.iter().any(|it| !first.approvals.contains(it))
+        };
+        self.wait_for(caller, id, wait, stops).await
+    }
+
+    /// Like [`Self::get`], but also stops waiting while the task has an open question or approval.
+    ///
+    /// # Errors
+    /// Fails for the same reasons as [`Self::get`].
+    pub async fn get_or_input(
+        &self,
+        caller: &Caller,
+        id: &TaskId,
+        wait: Duration,
+    ) -> Result<Task, Error> {
+        let stops = |_: &WatchedState, now: &WatchedState| {
+            !now.questions.is_empty() || !now.approvals.is_empty()
+        };
+        self.wait_for(caller, id, wait, stops).await
+    }
+
+    /// Waits until the task finishes or `stops` holds for its first and its current state.
+    async fn wait_for(
+        &self,
+        caller: &Caller,
+        id: &TaskId,
+        wait: Duration,
+        stops: fn(&WatchedState, &WatchedState) -> bool,
+    ) -> Result<Task, Error> {
+        self.require_visible(caller, id).await?;
+        let until = Instant::now() + wait;
+        let mut changed = self.inner.cluster.state().watch_task(id.as_str());
+        let mut first = None;
+        loop {
+            changed.borrow_and_update();
+            let is_open = self.watched_state(id).await?.is_some_and(|now| {
+                !now.status.is_final() && !stops(first.get_or_insert_with(|| now.clone()), &now)
+            });
+            let changed = tokio::time::timeout_at(until.into(), changed.changed());
+            if !is_open || Instant::now() >= until || !matches!(changed.await, Ok(Ok(()))) {
+                return self.load_local(id).await;
+            }
+        }
+    }
+
+    /// Reads a task's record linearizably. Fails with [`Error::NotFound`] if the caller may not see it.
+    async fn require_visible(&self, caller: &Caller, id: &TaskId) -> Result<TaskRecord, Error> {
+        self.inner.cluster.linearizable(caller.deadline()).await?;
+        let record = self.visible_record(caller, id).await?;
+        record.ok_or_else(|| Error::NotFound { id: id.clone() })
+    }
+
+    /// Loads a task in full from this node's applied state.
+    async fn load_local(&self, id: &TaskId) -> Result<Task, Error> {
+        let record = self.inner.cluster.state().task(id.as_str()).await?;
+        let record = record.ok_or_else(|| Error::NotFound { id: id.clone() })?;
+        let report = self.inner.report_of(&record).await?;
+        let engine_warning = self.inner.engine_warning(&record).await?;
+        let has_own_code = !record::continues_another_task(&record);
+        let long = match record.request_blob.is_empty() {
+            true => None,
+            false => Some(self.inner.long_request(&record).await?),
+        };
+        let code = record::request(&record, long)?.code;
+        let runs = match record.cron.is_empty() {
+            true => Vec::new(),
+            false => self.inner.recent_tasks_of(&record).await?,
+        };
+        let step = steps::last_step(&record);
+        let overtaking = self.inner.overtaking_warning(&record).await?;
+        let session_warning = overtaking.or_else(|| self.inner.fork_advice(&record));
+        let mut task = self.render(record)?;
+        task.code = Some(code);
+        task.runs = runs;
+        task.progress.warnings.extend(engine_warning);
+        task.is_kept = self.inner.is_kept;
+        task.report = match report {
+            Some(report) => Some(report),
+            None if task.status == TaskStatus::Dead => Some(task.dead_report()),
+            None => None,
+        };
+        progress::warn_of_skipped_cleanup(&mut task);
+        // A durable program may already have its result while it still waits for a timer or a call.
+        if let Some(step) = step.filter(|_| !task.status.is_final())
+            && let Ok(sessions) = self.inner.executions.sessions()
+        {
+            let taken = Box::pin(runs::run::program::load_step(sessions, step))
+                .await
+                .ok();
+            if let Some(step) = taken.as_ref().and_then(|it| it.reply.step.as_ref()) {
+                task.progress.warnings = step.discarded_signals.warnings();
+                task.progress.warnings.extend(step.repeats.warnings(true));
+                task.progress
+                    .warnings
+                    .extend(session_warning.map(str::to_owned));
+                for approval in &mut task.progress.approvals {
+                    approval.warning = overtaking;
+                    approval.load_arguments(step, APPROVAL_ARGUMENTS_BYTES_MAX);
+                }
+            }
+            let segment = taken.as_ref().and_then(|step| step.reply.timeline.as_ref());
+            task.progress.line = segment
+                .and_then(|segment| segment.waiting_line())
+                .filter(|_| has_own_code);
+            task.report = taken
+                .map(|it| it.reply)
+                .filter(|it| it.result_text.is_some());
+        } else if let Some(step) = step.filter(|_| task.status != TaskStatus::Succeeded) {
+            self.add_repeat_warnings(&mut task, step).await;
+        }
+        Ok(task)
+    }
+
+    fn render(&self, record: TaskRecord) -> Result<Task, Error> {
+        record::task(record, &self.inner.cluster.state().known_nodes())
+    }
+
+    /// Lists tasks, newest first, starting after the cursor.
+    ///
+    /// # Errors
+    /// Fails if `limit` is out of range or the state cannot be read.
+    #[boxed]
+    pub async fn list(
+        &self,
+        caller: &Caller,
+        filter: &TaskFilter,
+        after: Option<TaskCursor>,
+        limit: usize,
+    ) -> Result<TaskPage, Error> {
+        if !(1..=PAGE_ROWS_MAX).contains(&limit) {
+            let max = PAGE_ROWS_MAX;
+            return Err(Error::Limit { given: limit, max });
+        }
+        self.inner.cluster.linearizable(caller.deadline()).await?;
+        if filter.excludes_finished() {
+            let page = self.list_unfinished(caller, filter, after.as_ref(), limit);
+            if let Some(page) = Box::pin(page).await? {
+                return Ok(page);
+            }
+        }
+        let state = self.inner.cluster.state();
+        let mut tasks = Vec::new();
+        let (mut cursor, mut looked_at) = (after, 0);
+        loop {
+            let from = cursor.as_ref().map(|at| (at.created_ms, &at.id[..]));
+            let owner = match caller.scope() {
+                Scope::One(owner) if !owner.is_admin() => Some(owner.record()),
+                _ => None,
+            };
+            let batch = limit.max(100);
+            let page = match owner {
+                _ if filter.groups_schedules => {
+                    state.newest_top_level_tasks(owner, from, batch).await?
+                }
+                Some(owner) => state.newest_tasks_of(owner, from, batch).await?,
+                None => state.newest_tasks(from, batch).await?,
+            };
+            for record in page.rows {
+                if tasks.len() == limit || looked_at == SCANNED_MAX {
+                    return Ok(TaskPage {
+                        tasks,
+                        next: cursor,
+                    });
+                }
+                looked_at += 1;
+                cursor = Some(TaskCursor {
+                    created_ms: record.created_ms,
+                    id: record.id.clone(),
+                });
+                if caller.lists(&record.owner) && filter.matches(&record)? {
+                    tasks.push(self.list_row(record, filter).await?);
+                }
+            }
+            if !page.more {
+                return Ok(TaskPage { tasks, next: None });
+            }
+        }
+    }
+
+    /// Transfers a task that is not running to another owner. The task's session name then refers to the new owner's
+    /// session of that name. Unless that owner is `admin`, the task loses the role `admin`.
+    ///
+    /// # Errors
+    /// Fails if the task is unknown or running, or if the cluster refuses or cannot commit the change.
+    #[boxed]
+    pub async fn hand_over(&self, caller: &Caller, id: &TaskId, to: &Owner) -> Result<Task, Error> {
+        let task = self.require_visible(caller, id).await?;
+        AuditNote::update_current(|entry| {
+            entry.target.belongs_to = Some(Owner::of_record(&task.owner))
+        });
+        if let Some(node) = self.inner.cluster.state().member_below(TRANSFERRED_TASKS)
+            && !to.is_admin()
+            && !caller.principal.is_empty()
+            && record::may_run_as_admin(&task)?
+        {
+            return Err(cluster::node::ProposeError::OlderMember { node }.into());
+        }
+        let kind = Kind::HandOver(HandOver {
+            what: Some(What::TaskId(id.to_string())),
+            owner: to.record().to_owned(),
+        });
+        let conflict = StateConflict::ChownRunning;
+        self.change(caller, id, kind, conflict).await?;
+        self.load_local(id).await.map_err(Error::after_commit)
+    }
+
+    /// Deletes a finished task.
+    ///
+    /// # Errors
+    /// Fails if the task is unknown or unfinished, or if the cluster cannot commit.
+    #[boxed]
+    pub async fn delete(&self, caller: &Caller, id: &TaskId) -> Result<(), Error> {
+        let kind = Kind::DeleteTask(DeleteTask {
+            id: id.to_string(),
+            if_changed_ms: None,
+        });
+        let conflict = StateConflict::DeleteUnfinished;
+        self.change(caller, id, kind, conflict).await
+    }
+
+    async fn change(
+        &self,
+        caller: &Caller,
+        id: &TaskId,
+        kind: Kind,
+        conflict: StateConflict,
+    ) -> Result<(), Error> {
+        let cluster = &self.inner.cluster;
+        let deadline = caller.deadline();
+        if caller.role != Role::Admin {
+            self.require_visible(caller, id).await?;
+        }
+        Proposal::new(cluster, kind, caller.writer(), deadline)
+            .applied_locally()
+            .commit(|refused| match refused.reason() {
+                Reason::WrongState => Error::WrongState(conflict),
+                _ => self.refused(refused, id),
+            })
+            .await?;
+        Ok(())
+    }
+
+    fn refused(&self, refused: &Refused, id: &TaskId) -> Error {
+        match refused.reason() {
+            Reason::NotFound => Error::NotFound { id: id.clone() },
+            Reason::Full => Error::Full {
+                live: refused.actual,
+                live_max: self.inner.config.live_max,
+                waiting_max: self.inner.config.waiting_max,
+            },
+            Reason::KeyReused => Error::KeyReused,
+            Reason::HeldByAgent => Error::WrongState(StateConflict::OfAgent),
+            Reason::Quota => OverQuota::of(refused).into(),
+            Reason::Erasing => cluster::node::ProposeError::Erasing.into(),
+            Reason::StaleIncarnation => cluster::node::ProposeError::NotMember.into(),
+            _ => Error::Refused {
+                reason: refused.reason,
+            },
+        }
+    }
+
+    /// Returns the id of the execution of a task's last attempt, on whichever node it is, or `None` if no attempt has
+    /// started.
+    ///
+    /// # Errors
+    /// Fails if the task does not exist for this caller or the state cannot be read.
+    #[boxed]
+    pub async fn execution(
+        &self,
+        caller: &Caller,
+        id: &TaskId,
+    ) -> Result<Option<ExecutionId>, Error> {
+        let record = self.require_visible(caller, id).await?;
+        self.execution_of(caller, &record).await
+    }
+
+    async fn execution_of(
+        &self,
+        caller: &Caller,
+        record: &TaskRecord,
+    ) -> Result<Option<ExecutionId>, Error> {
+        let cluster = &self.inner.cluster;
+        if record.attempts == 0 {
+            return Ok(None);
+        }
+        let fence = TaskFence {
+            id: record.id.clone(),
+            fence: Fence(record.fence),
+        };
+        let given = ExecutionId::of_task(record.owner_node, record.owner_incarnation, &fence);
+        // If the task's node does not own the session, it forwarded the run to the node that does.
+        if !record.session.is_empty()
+            && let Some(session) = cluster
+                .state()
+                .session_by_name(&Name::from_stored(&record.session))
+                .await?
+        {
+            let there = ExecutionId::of_task(session.owner_node, session.owner_incarnation, &fence);
+            let executions = &self.inner.executions;
+            if there != given {
+                let known = executions.get(caller, &given, Duration::ZERO).await;
+                return Ok(Some(if known.is_ok() { given } else { there }));
+            }
+        }
+        Ok(Some(given))
+    }
+
+    /// How long a finished task is retained, in milliseconds.
+    pub fn retention_ms(&self) -> u64 {
+        u64::try_from(self.inner.config.ttl.as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// The task metrics, for registration with Prometheus.
+    pub fn metrics(&self) -> &TaskMetrics {
+        &self.inner.metrics
+    }
+
+    /// Updates the task count metrics from this node's state.
+    pub async fn update_metrics(&self) {
+        match self.inner.cluster.state().task_counts().await {
+            Ok(counts) => self.inner.metrics.set_counts(&counts),
+            Err(error) => tracing::warn!(%error, "cannot count tasks"),
+        }
+    }
+}
+
+impl Inner {
+    async fn blob(&self, hash: &[u8]) -> Result<bytes::Bytes, Error> {
+        let id = BlobId(RecordKey::Blob(hash).id("id", hash)?);
+        Ok(self.blobs.get(id).await?)
+    }
+
+    async fn report_of(&self, record: &TaskRecord) -> Result<Option<StoredReply>, Error> {
+        let report = match (&record.report[..], &record.report_blob[..]) {
+            ([], []) => return Ok(None),
+            ([], blob) => StoredReply::decode(&self.blob(blob).await?),
+            (report, _) => StoredReply::decode(report),
+        };
+        report
+            .map(Some)
+            .map_err(|cause| RecordKey::Task(&record.id).invalid("report", cause).into())
+    }
+
+    async fn long_request(&self, record: &TaskRecord) -> Result<LongRequest, Error> {
+        let blob = self.blob(&record.request_blob).await?;
+        Ok(RecordKey::Task(&record.id).json("request_blob", &blob)?)
+    }
+}

@@ -1,0 +1,104 @@
+//! Cancels tasks, at a caller's request or when their engine is retired.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base::erased::boxed;
+use cluster::proto::CancelTask;
+use cluster::proto::command::Kind;
+use cluster::state::{PAGE_ROWS_MAX, PROGRAMS};
+use common::caller::Caller;
+use common::error_code::ErrorCode;
+use common::util::hex;
+use runs::run::StoredReply;
+
+use super::{Error, StateConflict, Task, TaskId, Tasks, record};
+
+/// How long a cancel request waits for the task to finish. Most programs have nothing to clean up, so the caller
+/// usually sees the final state.
+const CLEAN_UP_WAIT: Duration = Duration::from_secs(3);
+
+impl Tasks {
+    /// Cancels a task permanently and discards its current run. A task that has taken a step may clean up first, unless
+    /// `force` is set.
+    ///
+    /// # Errors
+    /// Fails if the task is unknown or already finished, or if the cluster cannot commit.
+    #[boxed]
+    pub async fn cancel(&self, caller: &Caller, id: &TaskId, force: bool) -> Result<Task, Error> {
+        let grace_ms = match force || !self.inner.cluster.state().all_members_support(PROGRAMS) {
+            true => 0,
+            false => self.inner.executions.runs().config().programs.cancel_ms,
+        };
+        let kind = Kind::CancelTask(CancelTask {
+            id: id.to_string(),
+            grace_ms,
+            report: Vec::new(),
+        });
+        self.change(caller, id, kind, StateConflict::CancelFinished)
+            .await?;
+        let task = self.get(caller, id, CLEAN_UP_WAIT).await;
+        task.map_err(Error::after_commit)
+    }
+
+    /// Returns the unfinished durable programs, grouped by engine id in hex. Scans the records of all tasks.
+    ///
+    /// # Errors
+    /// Fails if the replicated state cannot be read.
+    pub async fn by_engine(&self) -> Result<BTreeMap<String, Vec<TaskId>>, Error> {
+        let state = self
+            .inner
+            .cluster
+            .linearizable(Caller::anonymous_admin().deadline())
+            .await?;
+        let (mut found, mut after) = (BTreeMap::<_, Vec<_>>::new(), None);
+        loop {
+            let page = state.tasks(after.as_deref(), PAGE_ROWS_MAX).await?;
+            for task in &page.rows {
+                if let Some(program) = &task.program
+                    && !record::status(task)?.is_final()
+                {
+                    found
+                        .entry(hex::encode(&program.engine_id))
+                        .or_default()
+                        .push(TaskId::of_record(&task.id));
+                }
+            }
+            match page.rows.last() {
+                Some(last) if page.more => after = Some(last.id.clone()),
+                _ => return Ok(found),
+            }
+        }
+    }
+
+    /// Cancels the durable programs of a retired engine. Their steps are retained.
+    ///
+    /// # Errors
+    /// Fails if the state cannot be read or the cluster does not confirm a cancellation.
+    pub async fn end_in_engine(&self, engine: &str) -> Result<(), Error> {
+        let why = format!(
+            "an operator has retired engine {engine}, which the task needs in order to resume"
+        );
+        let report = StoredReply::not_run(ErrorCode::EngineUnavailable, why).encode();
+        for id in self.by_engine().await?.remove(engine).unwrap_or_default() {
+            let kind = Kind::CancelTask(CancelTask {
+                id: id.to_string(),
+                grace_ms: 0,
+                report: report.clone(),
+            });
+            match self
+                .change(
+                    &Caller::anonymous_admin(),
+                    &id,
+                    kind,
+                    StateConflict::CancelFinished,
+                )
+                .await
+            {
+                Ok(()) | Err(Error::WrongState(_) | Error::NotFound { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}

@@ -47,7 +47,7 @@ pub(super) enum Action {
 
 impl Action {
     /// Whether the action calls the model or a tool.
-    pub fn is_call(&self) -> bool {
+    pub(crate) fn is_call(&self) -> bool {
         matches!(self, Self::Turn | Self::Compact | Self::Tool { .. })
     }
 }

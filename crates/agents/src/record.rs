@@ -123,7 +123,7 @@ impl Summary {
     }
 
     /// Adds a model's reply to the totals.
-    pub fn add_usage(&mut self, usage: Usage, cost_usd: Option<f64>) {
+    pub(crate) fn add_usage(&mut self, usage: Usage, cost_usd: Option<f64>) {
         self.usage += usage;
         self.cost_usd = cost_usd.map(|usd| usd + self.cost_usd.unwrap_or_default());
     }

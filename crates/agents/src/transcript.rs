@@ -233,7 +233,7 @@ impl Transcript {
     }
 
     /// Whether the next request would have more images than providers accept.
-    pub fn has_too_many_images(&self) -> bool {
+    pub(crate) fn has_too_many_images(&self) -> bool {
         self.stored_image_bytes > 0
             && images::ImageLoad::of(&self.request()).exceeds(images::REQUEST_MAX)
     }
@@ -251,7 +251,7 @@ impl Transcript {
     }
 
     /// The number of messages, read or not.
-    pub fn messages_total(&self) -> u64 {
+    pub(crate) fn messages_total(&self) -> u64 {
         self.messages_read + self.unread.len() as u64
     }
 
@@ -274,7 +274,7 @@ impl Transcript {
     }
 
     /// Describes the limit of the budget that is reached, if any.
-    pub fn exhausted_limit(&self, budget: Budget) -> Option<String> {
+    pub(crate) fn exhausted_limit(&self, budget: Budget) -> Option<String> {
         let spent = &self.spent;
         let turns = budget.turns.filter(|max| spent.turns >= *max);
         let tokens = budget.tokens.filter(|max| spent.tokens >= *max);

@@ -5,9 +5,9 @@ use std::time::Duration;
 use crate::ids::NodeName;
 
 /// Minimum heartbeat interval, in milliseconds.
-pub const HEARTBEAT_MS_MIN: u64 = 10;
+pub(crate) const HEARTBEAT_MS_MIN: u64 = 10;
 /// Maximum election timeout, in milliseconds.
-pub const ELECTION_MS_MAX: u64 = 60_000;
+pub(crate) const ELECTION_MS_MAX: u64 = 60_000;
 /// Maximum length of a template's description, and of its list of preloaded packages. The state machine
 /// applies it, so a change needs a feature level.
 pub const TEMPLATE_TEXT_BYTES_MAX: usize = 1024;

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// Maximum length of a node name, in bytes.
-pub const NODE_NAME_BYTES_MAX: usize = 64;
+pub(crate) const NODE_NAME_BYTES_MAX: usize = 64;
 
 /// A random 128-bit id of a cluster or a data directory.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

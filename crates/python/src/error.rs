@@ -84,7 +84,7 @@ pub enum SetupError {
 
 impl Error {
     /// Whether a source lacks the file, which a retry would not change.
-    pub fn is_absence(&self) -> bool {
+    pub(crate) fn is_absence(&self) -> bool {
         match self {
             Self::LocalFile { kind, .. } => *kind == io::ErrorKind::NotFound,
             Self::Download(cause) => cause.is_absence(),

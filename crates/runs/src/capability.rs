@@ -11,7 +11,7 @@ pub const CLIENT_ACCESS: &str = "client-access";
 pub const SERVER_PREFIX: &str = "mcp:";
 
 /// The capability of the MCP server that a tool call addresses. `request` is the call's JSON.
-pub fn capability_of_tool_call(request: &str) -> Option<String> {
+pub(crate) fn capability_of_tool_call(request: &str) -> Option<String> {
     #[derive(serde::Deserialize)]
     struct ToolCall {
         name: String,

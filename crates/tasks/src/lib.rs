@@ -62,11 +62,12 @@ use stored_data::quotas::OverQuota;
 pub use self::agent::AgentLoopHandler;
 pub use self::claims::{ClaimRequest, ClaimState, ClaimedCalls, WaitingClientCall};
 pub use self::create::{CreatedTask, EarlierAttempt};
-pub use self::error::{Error, StateConflict};
+pub use self::error::Error;
+pub(crate) use self::error::StateConflict;
 pub use self::follow::TaskWatcher;
 use self::follow::WatchedState;
-pub use self::metrics::TaskMetrics;
-pub use self::progress::{MalformedQuestionId, Progress, QuestionId};
+pub(crate) use self::metrics::TaskMetrics;
+pub use self::progress::{Progress, QuestionId};
 use self::rate_limiter::TaskRateLimiter;
 use self::record::LongRequest;
 pub use self::runner::Runner;
@@ -74,15 +75,16 @@ pub use self::signals::Signal;
 use self::step_index::StepIndex;
 pub use self::steps::TaskLog;
 pub use self::timeline::TimelinePage;
+pub(crate) use self::types::TaskCursor;
 pub use self::types::{
-    FailedAttempt, MalformedTaskCursor, MalformedTaskId, NewTask, Task, TaskCursor, TaskFilter,
-    TaskId, TaskPage, TaskStatus, When,
+    FailedAttempt, MalformedTaskCursor, MalformedTaskId, NewTask, Task, TaskFilter, TaskId,
+    TaskPage, TaskStatus, When,
 };
 
 /// Maximum number of retries of a task.
-pub const RETRIES_MAX: u32 = 100;
+pub(crate) const RETRIES_MAX: u32 = 100;
 /// Maximum delay before a retry, in milliseconds: one day.
-pub const PAUSE_MS_MAX: u64 = 24 * 3600 * 1000;
+pub(crate) const PAUSE_MS_MAX: u64 = 24 * 3600 * 1000;
 /// Maximum start delay or deadline of a task, in milliseconds: ten years.
 pub const WAIT_MS_MAX: u64 = 3650 * 24 * 3600 * 1000;
 /// Maximum number of tasks scanned for one page, however few match the filter.

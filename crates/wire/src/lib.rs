@@ -38,19 +38,18 @@ pub use client_call::{
 pub use code_tool::CodeToolRequestBody;
 pub use common::util::clock::rfc3339;
 pub use common::util::code_summary::summary;
-pub use diff::{
-    DifferenceBody, ExcerptBody, FileChange, FileDifferenceBody, SessionDiffBody, ShownBody,
-};
+pub use diff::SessionDiffBody;
 pub use execution::{ErrorBody, ExecutionBody, GapBody, LineBody, LineLevel};
-pub use file::{DirectoryBody, EntryBody, EntryKindName, FILE_KIND, FILE_MODE, RUN_WARNING};
+pub use file::{DirectoryBody, FILE_KIND, FILE_MODE, RUN_WARNING};
 pub use hand_over::HandOverBody;
-pub use list::{CancelBody, ExecutionListBody, ExecutionSummary};
+pub use list::{CancelBody, ExecutionListBody};
 pub use names::{JsonKind, MalformedName, UniqueFiles, check_names};
 pub use new_task::NewTaskBody;
 pub use output::OutputBody;
-pub use program::{AskBody, ForkedFrom, Overlap, StepBody, StepListBody, WaitingBody};
+pub(crate) use program::WaitingBody;
+pub use program::{ForkedFrom, Overlap, StepBody, StepListBody};
 pub use purge::{PurgeBody, PurgeReportBody};
-pub use reflog::{LEFT_HEAP, LeftByName, LeftHeapBody, ReflogBody};
+pub use reflog::{LEFT_HEAP, LeftHeapBody, ReflogBody};
 pub use request::{
     ExecutionRequestBody, LARGE_BODY_HINT, LanguageName, ValidationError, target, template,
 };
@@ -59,7 +58,7 @@ pub use session::{
     SessionBody, SessionListBody, runs,
 };
 pub use tag::{PutTagBody, TagBody, TagListBody, TagVersionBody};
-pub use task::{FailedAttemptBody, ReportBody, ScheduledRunBody, TaskBody, TaskListBody};
+pub use task::{TaskBody, TaskListBody};
 pub use template::{PutTemplateBody, TemplateListBody};
 pub use timeline::{TimelineBody, TimelineEventBody};
-pub use variables::{VariableBody, VariableListBody};
+pub use variables::VariableListBody;

@@ -37,13 +37,14 @@ use sessions::HeapId;
 use utoipa::ToSchema;
 
 use self::copy::Copies;
-pub use self::copy::{CopyPreview, preview_copy};
+pub use self::copy::preview_copy;
 pub(crate) use self::copy::{ExcludedPaths, ProjectCopy};
 use self::directory::ProjectDirectory;
 pub(crate) use self::editor::{ApplyId, ChangedPaths, ProjectEditor};
 pub use self::error::Error;
 pub(crate) use self::git::HistoryPolicy;
-pub use self::git::{HistoryWarning, Refs, history_warnings};
+pub(crate) use self::git::HistoryWarning;
+pub use self::git::{Refs, history_warnings};
 pub(crate) use self::history::{ApplyHistory, ChangeSet};
 pub(crate) use self::ignore::IgnoreRules;
 

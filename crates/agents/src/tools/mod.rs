@@ -18,14 +18,16 @@ mod write;
 use std::collections::HashSet;
 
 use common::caller::Caller;
-pub use context::{PlannedWrite, ToolContext, ToolError, ToolPlan, describe_failure};
-pub use instructions::INSTRUCTION_FILES;
-pub use output::{ToolOutput, cut, result};
+pub use context::ToolError;
+pub(crate) use context::{PlannedWrite, ToolContext, ToolPlan, describe_failure};
+pub(crate) use instructions::INSTRUCTION_FILES;
+pub use output::result;
+pub(crate) use output::{ToolOutput, cut};
 use runs::run::ExecutionRequest;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
-pub use specs::specs;
+pub(crate) use specs::specs;
 use worker_protocol::Language;
 
 /// How a tool call is performed.

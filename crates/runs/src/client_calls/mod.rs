@@ -26,7 +26,6 @@ use futures::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 
 use self::forms::FormTable;
-pub use self::forms::OpenForm;
 pub use self::locator::Locator;
 pub use self::sse_messages::{SseReceipt, SseReceiver};
 use self::streams::StreamTable;

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-pub use self::channel::Receipt;
+pub(crate) use self::channel::Receipt;
 pub(crate) use self::channel::{CallListener, ClientChannel};
 pub use self::declaration::{ClientTool, ClientTools, DeclarationError};
 

@@ -231,7 +231,7 @@ impl Remote {
         self.open_stream(caller, id, request, parse_event).await
     }
 
-    pub async fn follow_as_client(
+    pub(crate) async fn follow_as_client(
         self,
         caller: &Caller,
         id: &ExecutionId,

@@ -34,7 +34,6 @@ pub use self::compare::{DiffRequest, FileDifference, SessionDiff};
 pub use self::database::DatabasePreview;
 pub use self::error::Error;
 pub use self::patch_limits::PatchOmission;
-pub use self::returned::ReturnedFile;
 pub use self::upload::{Upload, UploadFormat};
 use super::executions::Executions;
 use super::run::{ExecutionRequest, Language};

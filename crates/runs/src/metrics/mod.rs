@@ -243,7 +243,7 @@ fn histogram(registry: &Registry, name: &str, help: &str, first_seconds: f64) ->
 }
 
 /// Records a finished execution. `duration` is its time in the worker, if it reached one.
-pub fn execution_finished(status: &str, duration: Option<Duration>, output_bytes: u64) {
+pub(crate) fn execution_finished(status: &str, duration: Option<Duration>, output_bytes: u64) {
     if let Some(index) = FINAL.iter().position(|&known| known == status) {
         METRICS.finished[index].inc();
     }
@@ -260,39 +260,39 @@ pub fn run_totals() -> (u64, u64) {
 }
 
 /// Records a request that was rejected because the queue was full.
-pub fn execution_refused() {
+pub(crate) fn execution_refused() {
     METRICS.refused.inc();
 }
 
 /// Records a run that was handed over to another node.
-pub fn run_handed_over(reason: &'static str) {
+pub(crate) fn run_handed_over(reason: &'static str) {
     METRICS.handovers.with_label_values(&[reason]).inc();
 }
 
 /// Sets the number of nodes that can take this node's runs.
-pub fn set_placement_peers(peers: usize) {
+pub(crate) fn set_placement_peers(peers: usize) {
     METRICS
         .placement_peers
         .set(i64::try_from(peers).unwrap_or(i64::MAX));
 }
 
 /// Records how long an execution waited for a run slot.
-pub fn execution_waited(waited: Duration) {
+pub(crate) fn execution_waited(waited: Duration) {
     METRICS.queue_wait.observe(waited.as_secs_f64());
 }
 
 /// Adjusts the number of queued executions.
-pub fn executions_queued_changed(by: i64) {
+pub(crate) fn executions_queued_changed(by: i64) {
     METRICS.queued.add(by);
 }
 
 /// Adjusts the number of executions that hold a run slot.
-pub fn executions_running_changed(by: i64) {
+pub(crate) fn executions_running_changed(by: i64) {
     METRICS.running.add(by);
 }
 
 /// Adjusts the number of executions that have released their run slot while waiting.
-pub fn executions_waiting_changed(by: i64) {
+pub(crate) fn executions_waiting_changed(by: i64) {
     METRICS.away.add(by);
 }
 
@@ -319,7 +319,7 @@ pub fn http_request(route: &str, status: u16, duration: Duration) {
 }
 
 /// Records a package import. `prepared` is `yes`, `not_yet`, or `no` if the package cannot be prepared.
-pub fn package_imported(prepared: &'static str) {
+pub(crate) fn package_imported(prepared: &'static str) {
     METRICS.package_imports.with_label_values(&[prepared]).inc();
 }
 

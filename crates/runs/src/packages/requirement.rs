@@ -96,7 +96,7 @@ impl Requirement {
     }
 
     /// Returns the highest of `ids` that satisfies the requirement.
-    pub fn best_of<'a>(&self, ids: impl IntoIterator<Item = &'a Id>) -> Option<&'a Id> {
+    pub(crate) fn best_of<'a>(&self, ids: impl IntoIterator<Item = &'a Id>) -> Option<&'a Id> {
         ids.into_iter()
             .filter(|id| id.name == self.name && self.accepts(&id.version))
             .max()

@@ -41,7 +41,7 @@ impl Redirects {
         self.by_key.contains_key(key)
     }
 
-    pub fn remove_owner(&mut self, owner: &Owner) {
+    pub(crate) fn remove_owner(&mut self, owner: &Owner) {
         self.by_key.retain(|key, _| key.owner != *owner);
         self.by_expiry.retain(|(_, key)| key.owner != *owner);
     }

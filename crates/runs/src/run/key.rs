@@ -31,7 +31,7 @@ impl Key {
     }
 
     /// The scope as the replicated state stores it. It is empty for a stateless run.
-    pub fn scope_bytes(&self) -> &[u8] {
+    pub(crate) fn scope_bytes(&self) -> &[u8] {
         self.scope.as_ref().map_or(&[], Scope::as_bytes)
     }
 

@@ -63,9 +63,8 @@ mod svg;
 mod template;
 mod types;
 
-pub use self::commands::{
-    Commands, CommandsError, ScriptOptions, ScriptOptionsError, discarded_warning,
-};
+pub(crate) use self::commands::CommandsError;
+pub use self::commands::{Commands, ScriptOptions, ScriptOptionsError, discarded_warning};
 pub use self::commands::{DEPENDENCY_DIRECTORIES, ORIGINAL_LINK, VENV_MARKER, project_locations};
 pub use self::limits::largest_limits;
 pub(crate) use admission::ExpectedRun;
@@ -74,7 +73,7 @@ pub use client::ClientEvent;
 pub use error::Error;
 pub use execution::{Execution, RequestSummary};
 pub use execution_error::{ExecutionError, NOT_REPEATED, task_failure};
-pub use features::{FeatureProvider, RunFeatures, RunScope};
+pub(crate) use features::{FeatureProvider, RunFeatures, RunScope};
 pub(crate) use handover::Destination;
 pub use id::{ExecutionId, MalformedId};
 pub use key::is_idempotency_key;
@@ -86,7 +85,8 @@ pub use outcome::with_commit_hint;
 pub use output::{OutputPage, OutputQuery, prefix as level_prefix};
 pub use python::PYTHON_SETUP_CODE;
 pub use python::python_defaults;
-pub use reply::{RunInputs, StoredReply};
+pub(crate) use reply::RunInputs;
+pub use reply::StoredReply;
 pub use request_wire::RequestWire;
 pub use routing_state::RoutingState;
 pub use runs::Runs;

@@ -159,7 +159,7 @@ impl Entry {
     }
 
     /// Whether two files are stored identically, which proves that their contents are equal without reading them.
-    pub fn is_stored_like(&self, other: &Self) -> bool {
+    pub(crate) fn is_stored_like(&self, other: &Self) -> bool {
         self.bytes == other.bytes && self.packed == other.packed && self.pieces == other.pieces
     }
 

@@ -27,14 +27,15 @@ mod staged;
 mod workspaces;
 
 pub(crate) use self::refusal::errno_name;
-pub use attachments::{
-    Base64, FileContents, FileLabel, OutputStreams, Picture, RunAttachments, WrittenFiles,
-};
+pub use attachments::{Base64, FileContents, Picture, RunAttachments, WrittenFiles};
+pub(crate) use attachments::{FileLabel, OutputStreams};
 pub use change::{Change, ChangeKind, Conditions, ContentTag, FileInputs, TagMatch};
-pub use entry::{Entry, EntryKind, FileLookup, FileQuery};
+pub(crate) use entry::FileQuery;
+pub use entry::{Entry, EntryKind, FileLookup};
 pub use failure::Failure;
 pub(crate) use mounts::{EntryMetadata, MountedFiles, OmittedEntries};
-pub use package_source::{PackageSource, PythonSource, RunPackages};
+pub use package_source::PythonSource;
+pub(crate) use package_source::{PackageSource, RunPackages};
 pub use packer::Packer;
 pub use path::{FilePath, MalformedPath};
 pub use refusal::Refusal;

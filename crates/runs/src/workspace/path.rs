@@ -48,7 +48,7 @@ impl FilePath {
     }
 
     /// Whether the path is `/tmp` or below it.
-    pub fn is_in_tmp(&self) -> bool {
+    pub(crate) fn is_in_tmp(&self) -> bool {
         self.0.starts_with('/')
     }
 

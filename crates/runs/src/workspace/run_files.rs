@@ -132,13 +132,13 @@ impl Workspace {
     }
 
     /// Creates an empty workspace for another run on the same node.
-    pub fn sibling(&self) -> Arc<Self> {
+    pub(crate) fn sibling(&self) -> Arc<Self> {
         Self::new(self.all.clone(), &self.owner, None, self.projects.clone())
     }
 
     /// Creates the workspace for one slice of this run's durable program. Only the first slice writes the request's
     /// files, and any slice may be the one that returns files.
-    pub fn for_slice(&self, resumes: bool) -> Arc<Self> {
+    pub(crate) fn for_slice(&self, resumes: bool) -> Arc<Self> {
         let request = self.file_request.as_ref().map(|request| match resumes {
             false => Arc::clone(request),
             true => Arc::new(RunFileRequest {
@@ -156,7 +156,7 @@ impl Workspace {
 
     /// Builds the file settings that are sent to the worker with the code. `is_kept` is true for a run in a session or
     /// heap, whose process is retained.
-    pub async fn file_settings(self: &Arc<Self>, is_kept: bool) -> RunFileSettings {
+    pub(crate) async fn file_settings(self: &Arc<Self>, is_kept: bool) -> RunFileSettings {
         if is_kept {
             self.encoding.get_or_init(|| self.all.pack_encoding());
         }
@@ -224,12 +224,12 @@ impl Workspace {
     }
 
     /// Records a response with the run, so that it can be replayed.
-    pub fn record_response(&self, key: String, value: Value) {
+    pub(crate) fn record_response(&self, key: String, value: Value) {
         locked(&self.inputs).0.notes.insert(key, value);
     }
 
     /// Returns a response recorded by this run or by the run that it replays.
-    pub fn recorded_response(&self, key: &str) -> Option<Value> {
+    pub(crate) fn recorded_response(&self, key: &str) -> Option<Value> {
         locked(&self.inputs).0.notes.get(key).cloned()
     }
 

@@ -129,7 +129,7 @@ impl Workspaces {
     ///
     /// # Errors
     /// Fails if a member is too old, or when running standalone.
-    pub fn require_packs(&self) -> Result<(), sessions::Error> {
+    pub(crate) fn require_packs(&self) -> Result<(), sessions::Error> {
         let (cluster, _) = self.0.node.as_ref().ok_or(sessions::Error::Off)?;
         match cluster.state().member_below(PACKS) {
             Some(node) => Err(ProposeError::OlderMember { node }.into()),

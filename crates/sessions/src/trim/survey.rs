@@ -174,7 +174,11 @@ impl<'a> Survey<'a> {
     }
 
     /// The ids of a session's finished tasks that hold `commit` and no later run of the session.
-    pub fn tasks_holding(&self, commit: &CommitRecord, session: &SessionRecord) -> Vec<String> {
+    pub(crate) fn tasks_holding(
+        &self,
+        commit: &CommitRecord,
+        session: &SessionRecord,
+    ) -> Vec<String> {
         let tasks = self
             .finished_tasks
             .get(&commit.heap_id)
@@ -187,7 +191,7 @@ impl<'a> Survey<'a> {
     }
 
     /// Whether an idempotency key may depend on the commit.
-    pub fn is_keyed(&self, commit: &CommitRecord) -> bool {
+    pub(crate) fn is_keyed(&self, commit: &CommitRecord) -> bool {
         let prefix = commit.heap_id.first_chunk::<8>();
         prefix.is_some_and(|prefix| self.keyed.binary_search(prefix).is_ok())
     }
@@ -265,7 +269,7 @@ impl<'a> Survey<'a> {
     }
 
     /// Returns the commit that should become the first of a session's history, unless nothing can be released.
-    pub async fn first_retained(
+    pub(crate) async fn first_retained(
         &self,
         candidate: &Candidate,
     ) -> Result<Option<CommitRecord>, Error> {

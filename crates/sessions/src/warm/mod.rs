@@ -22,10 +22,11 @@ use futures::future::join_all;
 use tokio::sync::OwnedMutexGuard;
 
 use self::branches::Branches;
-pub use self::chain::Chain;
+pub(crate) use self::chain::Chain;
 use self::idle_index::IdleIndex;
-pub use self::process::WarmProcess;
-pub use self::slot::{QueueClosure, Slot, SlotLock, SlotState};
+pub(crate) use self::process::WarmProcess;
+pub use self::slot::Slot;
+pub(crate) use self::slot::{QueueClosure, SlotLock, SlotState};
 use super::SessionId;
 use super::heap_reuse::HeapReuse;
 use super::restore::mapped::MappedHeaps;

@@ -41,8 +41,9 @@ use self::archiver::Archiver;
 pub use self::eraser::ArchiveEraser;
 pub use self::eraser::EarlierArchives;
 pub use self::error::Error;
-pub use self::metrics::ArchiveMetrics;
-pub use self::restore::{Target, is_cluster_prefix, is_prefix_empty, restore};
+pub(crate) use self::metrics::ArchiveMetrics;
+pub(crate) use self::restore::is_cluster_prefix;
+pub use self::restore::{Target, is_prefix_empty, restore};
 pub use self::verifier::ArchiveVerifier;
 use crate::archive_progress::ArchiveProgress;
 

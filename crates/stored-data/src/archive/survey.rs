@@ -62,7 +62,7 @@ impl Survey {
     }
 
     /// The clusters that have a snapshot or a log object.
-    pub fn with_data(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn with_data(&self) -> impl Iterator<Item = &str> {
         let archives = self.0.iter().filter(|(_, archive)| archive.has_data());
         archives.map(|(cluster_id, _)| cluster_id.as_str())
     }
@@ -101,7 +101,7 @@ impl Survey {
     }
 
     /// Whether `cluster_id` was restored from `ancestor`, directly or not.
-    pub fn descends_from(&self, cluster_id: &str, ancestor: &str) -> bool {
+    pub(crate) fn descends_from(&self, cluster_id: &str, ancestor: &str) -> bool {
         self.lineage(cluster_id)
             .any(|origin| origin.cluster_id == ancestor)
     }
@@ -132,7 +132,7 @@ impl Survey {
     }
 
     /// The clusters with objects that the claim's owner can show to have superseded.
-    pub fn predecessors(&self, claimant: &ClaimRecord) -> BTreeSet<&str> {
+    pub(crate) fn predecessors(&self, claimant: &ClaimRecord) -> BTreeSet<&str> {
         let own = claimant.cluster_id.as_str();
         // A cluster that was restored without recording its origin has superseded every other.
         let is_unrecorded = claimant.restored_from.is_some() && self.origin(own).is_none();

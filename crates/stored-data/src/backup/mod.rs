@@ -34,7 +34,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
 pub use self::bucket::BucketRepository;
-pub use self::directory::StoredBackup;
+pub(crate) use self::directory::StoredBackup;
 pub use self::error::{Error, describe_losses};
 pub use self::file::{Summary, verify};
 use self::progress::ScheduleProgress;

@@ -41,7 +41,7 @@ impl Blobs {
     }
 
     /// Subscribes to the blobs that this node has found to be lost. A blob that is found to be cold notifies too.
-    pub fn watch_lost(&self) -> watch::Receiver<BTreeSet<BlobId>> {
+    pub(crate) fn watch_lost(&self) -> watch::Receiver<BTreeSet<BlobId>> {
         self.0.lost.subscribe()
     }
 

@@ -34,7 +34,7 @@ pub struct CollectionPin {
 
 impl CollectionPin {
     /// A pin that also protects the blobs that are already unreferenced.
-    pub fn for_backup(cluster: Cluster) -> Self {
+    pub(crate) fn for_backup(cluster: Cluster) -> Self {
         let mut pin = Self::for_import(cluster);
         pin.command.all_blobs = true;
         pin

@@ -39,7 +39,7 @@ pub struct PackWriter {
 impl PackWriter {
     /// Packs `heap` and its unpacked ancestors of the same session. Returns the newest one that did not fit.
     #[boxed]
-    pub async fn pack_chain(&self, heap: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+    pub(crate) async fn pack_chain(&self, heap: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         // The guard precedes the reads, so that an erasure can wait for a pack with commits that it has deleted.
         let _references = self.blobs.reference_guard();
         let PackSources {

@@ -24,9 +24,8 @@ use runs::run::program::{Step, load_step};
 use stored_data::proposal::{Proposal, confirm_durable};
 
 use self::contributors::ContributorLookup;
-pub use self::types::{
-    Approval, ApprovalError, ApprovalId, ApprovalKind, Decision, MalformedApprovalId,
-};
+pub(crate) use self::types::ApprovalError;
+pub use self::types::{Approval, ApprovalId, ApprovalKind, Decision, MalformedApprovalId};
 use super::{Error, SCANNED_MAX, TaskId, Tasks, steps};
 
 /// A page ends once the arguments on it exceed this size.

@@ -8,7 +8,7 @@ mod members;
 
 use cluster::proto::{AdminMember, NodeStatusReply};
 
-pub use self::catalog::{ClusterProblem, PROBLEM_KINDS, ProblemKind};
+pub use self::catalog::{ClusterProblem, PROBLEM_KINDS};
 pub use self::forecast::DiskForecastBody;
 
 /// A leader that a majority has not acknowledged for this long may have been replaced.

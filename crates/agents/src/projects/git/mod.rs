@@ -28,7 +28,7 @@ pub(crate) use self::access::HistoryPolicy;
 pub use self::refs::Refs;
 use self::source::{ProjectHistory, SourceRepository};
 use self::warning::HistoryProblem;
-pub use self::warning::HistoryWarning;
+pub(crate) use self::warning::HistoryWarning;
 use super::directory::{ProjectDirectory, is_plain_path};
 use super::{ChangeSet, Error, Projects, Workspace, blocking};
 

@@ -28,7 +28,7 @@ pub(in crate::executions) enum Reason {
 
 impl Reason {
     /// Whether the run is rejected if it stays.
-    pub fn is_queue_full(self) -> bool {
+    pub(crate) fn is_queue_full(self) -> bool {
         matches!(self, Self::QueueFull { .. })
     }
 

@@ -18,7 +18,7 @@ pub(crate) struct ExpectedRun {
 
 impl Admission {
     /// Announces a run of this owner.
-    pub fn expect_run(self: &Arc<Self>, owner: &Owner) -> ExpectedRun {
+    pub(crate) fn expect_run(self: &Arc<Self>, owner: &Owner) -> ExpectedRun {
         let mut state = self.state();
         let expected = state.expected;
         state.expected += 1;

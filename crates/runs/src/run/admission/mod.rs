@@ -96,7 +96,7 @@ impl Admission {
     }
 
     /// Keeps slots free for the owners of these keys.
-    pub fn reserve_for(&self, keys: watch::Receiver<Arc<CallerKeys>>) {
+    pub(crate) fn reserve_for(&self, keys: watch::Receiver<Arc<CallerKeys>>) {
         self.state().turns.known_owners.keys = Some(keys);
     }
 
@@ -129,7 +129,7 @@ impl Admission {
     }
 
     /// Counts a task's run as waiting for a session lock, until the guard is dropped.
-    pub fn count_session_wait(self: &Arc<Self>) -> SessionWaitGuard {
+    pub(crate) fn count_session_wait(self: &Arc<Self>) -> SessionWaitGuard {
         self.tasks_waiting_for_session
             .fetch_add(1, Ordering::Relaxed);
         SessionWaitGuard(Arc::clone(self))
@@ -150,7 +150,7 @@ impl Admission {
 
     /// Number of runs that have released their slot while they wait.
     #[cfg(test)]
-    pub fn released_runs(&self) -> usize {
+    pub(crate) fn released_runs(&self) -> usize {
         self.released_runs.held()
     }
 

@@ -38,7 +38,7 @@ use self::options::ScriptRun;
 pub use self::options::{ScriptOptions, ScriptOptionsError};
 pub use self::project_path::project_locations;
 use self::protocol::{CommandFailure, Interest, Request};
-pub use self::script::CommandsError;
+pub(crate) use self::script::CommandsError;
 use self::wake::WakeCalls;
 pub use self::warnings::discarded_warning;
 use super::context::CallMode;

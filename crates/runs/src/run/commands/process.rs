@@ -97,11 +97,11 @@ impl Process {
         self.command.kill();
     }
 
-    pub fn listening_port(&self) -> Option<u16> {
+    pub(crate) fn listening_port(&self) -> Option<u16> {
         self.command.listening_port()
     }
 
-    pub fn cpu_time(&self) -> Duration {
+    pub(crate) fn cpu_time(&self) -> Duration {
         self.command.cpu_time()
     }
 
@@ -111,7 +111,7 @@ impl Process {
     }
 
     /// Waits for the command's end, and returns some of the temporary files that it left behind.
-    pub async fn discarded_paths(&self) -> Vec<String> {
+    pub(crate) async fn discarded_paths(&self) -> Vec<String> {
         self.command.wait().await.discarded_paths
     }
 
@@ -125,7 +125,7 @@ impl Process {
         .await;
     }
 
-    pub fn take_events(&self, interest: Interest) -> Events {
+    pub(crate) fn take_events(&self, interest: Interest) -> Events {
         let mut events = Events::default();
         self.streams.send_modify(|streams| {
             events.end = streams.end.take();

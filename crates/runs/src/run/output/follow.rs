@@ -37,7 +37,7 @@ const BATCH_ENTRIES: usize = 256;
 
 impl Output {
     /// The position after the entry with this number, for a follower that reconnects.
-    pub fn cursor_after(&self, number: u64) -> Cursor {
+    pub(crate) fn cursor_after(&self, number: u64) -> Cursor {
         let number = number.min(self.entries_total);
         let segment = if number <= self.head.end_entry() {
             &self.head

@@ -45,12 +45,12 @@ impl Output {
     }
 
     /// Total bytes printed.
-    pub fn bytes_total(&self) -> u64 {
+    pub(crate) fn bytes_total(&self) -> u64 {
         self.bytes_total
     }
 
     /// Bytes printed but not retained.
-    pub fn bytes_dropped(&self) -> u64 {
+    pub(crate) fn bytes_dropped(&self) -> u64 {
         self.bytes_total - (self.head.len() + self.tail.len()) as u64
     }
 

@@ -40,11 +40,11 @@ impl Entry {
         ConsoleLevel::try_from((self.0 & 7) as i32).unwrap_or(ConsoleLevel::Log)
     }
 
-    pub fn start_is_cut(self) -> bool {
+    pub(crate) fn start_is_cut(self) -> bool {
         self.0 & Self::START_CUT != 0
     }
 
-    pub fn end_is_cut(self) -> bool {
+    pub(crate) fn end_is_cut(self) -> bool {
         self.0 & Self::END_CUT != 0
     }
 }
@@ -80,7 +80,7 @@ impl Segment {
         self.entries.is_empty()
     }
 
-    pub fn entry_count(&self) -> usize {
+    pub(crate) fn entry_count(&self) -> usize {
         self.entries.len()
     }
 
@@ -95,7 +95,7 @@ impl Segment {
     }
 
     /// The number of the entry after the last one.
-    pub fn end_entry(&self) -> u64 {
+    pub(crate) fn end_entry(&self) -> u64 {
         self.first_entry + self.entries.len() as u64
     }
 
@@ -191,7 +191,7 @@ impl Segment {
     }
 
     /// The nearest character boundary at or after `at`.
-    pub fn boundary_from(&self, at: u64) -> u64 {
+    pub(crate) fn boundary_from(&self, at: u64) -> u64 {
         let mut index = (at - self.first_byte) as usize;
         while index < self.text.len() && self.text[index] & 0xC0 == 0x80 {
             index += 1;
@@ -200,7 +200,7 @@ impl Segment {
     }
 
     /// The nearest character boundary at or before `at`.
-    pub fn boundary_up_to(&self, at: u64) -> u64 {
+    pub(crate) fn boundary_up_to(&self, at: u64) -> u64 {
         let mut index = (at - self.first_byte) as usize;
         while index > 0 && index < self.text.len() && self.text[index] & 0xC0 == 0x80 {
             index -= 1;
@@ -209,7 +209,7 @@ impl Segment {
     }
 
     /// The position after the next line break at or after `from`.
-    pub fn after_break(&self, from: u64) -> Option<u64> {
+    pub(crate) fn after_break(&self, from: u64) -> Option<u64> {
         let from = (from - self.first_byte) as usize;
         let (front, back) = self.text.as_slices();
         let found = if from < front.len() {
@@ -241,7 +241,7 @@ impl Segment {
     }
 
     /// Number of line breaks before a position.
-    pub fn line_of(&self, at: u64) -> u64 {
+    pub(crate) fn line_of(&self, at: u64) -> u64 {
         let after = self.marks.partition_point(|mark| mark.byte <= at);
         let (mut byte, mut line) = match after.checked_sub(1) {
             Some(index) => (self.marks[index].byte, self.marks[index].line),

@@ -104,13 +104,13 @@ impl Registry {
     }
 
     /// Calls `action` unless an execution has this key. No execution is inserted during the call.
-    pub fn unless_known<T>(&self, key: &Key, action: impl FnOnce() -> T) -> Option<T> {
+    pub(crate) fn unless_known<T>(&self, key: &Key, action: impl FnOnce() -> T) -> Option<T> {
         let table = self.table();
         (!table.keys.contains_key(key)).then(action)
     }
 
     /// Whether a run with an idempotency key ended in this scope without a commit, and is still retained.
-    pub fn has_uncommitted_key(&self, scope: Scope) -> bool {
+    pub(crate) fn has_uncommitted_key(&self, scope: Scope) -> bool {
         self.table().uncommitted.contains_key(&scope)
     }
 
@@ -151,7 +151,7 @@ impl Registry {
     }
 
     /// Stops answering retries with this execution. It can still be looked up by its id.
-    pub fn release_key(&self, record: &ExecutionRecord) {
+    pub(crate) fn release_key(&self, record: &ExecutionRecord) {
         self.table().release_key(record);
     }
 
@@ -232,7 +232,7 @@ impl Registry {
             .collect()
     }
 
-    pub fn unfinished_count(&self) -> usize {
+    pub(crate) fn unfinished_count(&self) -> usize {
         self.table().unfinished
     }
 

@@ -80,12 +80,12 @@ impl Mounts {
         Self { mounts, node }
     }
 
-    pub fn has_writable(&self) -> bool {
+    pub(crate) fn has_writable(&self) -> bool {
         self.mounts.iter().any(|mount| mount.is_writable)
     }
 
     /// Returns the mount that a request modifies, if any. Fails if that mount is unknown or read-only.
-    pub fn changed_by(&self, request: &Request) -> Result<Option<&Mount>, Failure> {
+    pub(crate) fn changed_by(&self, request: &Request) -> Result<Option<&Mount>, Failure> {
         if matches!(
             request.action,
             Action::Stat | Action::List | Action::Read { .. }

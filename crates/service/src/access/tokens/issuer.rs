@@ -153,7 +153,7 @@ impl Issuer {
     ///
     /// # Errors
     /// The latest fetch failed, so it is unknown whether the key exists.
-    pub async fn keys_after(
+    pub(crate) async fn keys_after(
         self: &Arc<Self>,
         old: &Arc<Keys>,
     ) -> Result<Option<Arc<Keys>>, Arc<KeysError>> {

@@ -68,7 +68,7 @@ impl Header {
     }
 
     /// Whether the algorithm uses a public key.
-    pub fn is_public(&self) -> bool {
+    pub(crate) fn is_public(&self) -> bool {
         let is_hmac = |algorithm| {
             use Algorithm::{HS256, HS384, HS512};
             matches!(algorithm, HS256 | HS384 | HS512)
@@ -77,14 +77,14 @@ impl Header {
     }
 
     /// The error for an algorithm that no configured key supports.
-    pub fn unsupported_algorithm(&self) -> TokenError {
+    pub(crate) fn unsupported_algorithm(&self) -> TokenError {
         TokenError::Algorithm {
             algorithm: excerpt(&self.algorithm_name),
         }
     }
 
     /// The error for a key that the issuer does not have.
-    pub fn no_key(&self) -> TokenError {
+    pub(crate) fn no_key(&self) -> TokenError {
         TokenError::UnknownKey {
             key: self.key.as_deref().map(excerpt).unwrap_or_default(),
             algorithm: excerpt(&self.algorithm_name),
@@ -94,7 +94,7 @@ impl Header {
 
 impl Keys {
     /// Creates a key set from a shared secret, for HS256 only.
-    pub fn of_secret(secret: &SecretText) -> Result<Self, StartError> {
+    pub(crate) fn of_secret(secret: &SecretText) -> Result<Self, StartError> {
         let key = DecodingKey::from_secret(secret.reveal().as_bytes());
         Ok(Self(vec![Key {
             id: None,
@@ -104,7 +104,7 @@ impl Keys {
     }
 
     /// Parses an issuer's JWKS (RFC 7517). Keys that are not for signatures are ignored.
-    pub fn of_document(json: &[u8], url: &Url) -> Result<Self, KeysError> {
+    pub(crate) fn of_document(json: &[u8], url: &Url) -> Result<Self, KeysError> {
         #[derive(Deserialize)]
         struct Document {
             keys: Vec<Value>,
@@ -131,7 +131,7 @@ impl Keys {
     }
 
     /// Whether any key supports the token's algorithm.
-    pub fn supports_algorithm(&self, header: &Header) -> bool {
+    pub(crate) fn supports_algorithm(&self, header: &Header) -> bool {
         let is_for = |key: &Key| {
             header
                 .algorithm

@@ -31,10 +31,10 @@ use jsonwebtoken::dangerous::insecure_decode_claims;
 use serde_json::{Map, Value};
 
 use self::cache::TokenCache;
-pub use self::error::{StartError, TokenError};
+pub(crate) use self::error::{StartError, TokenError};
 use self::issuer::{Issuer, KeySource, RefreshPolicy};
 use self::keys::{Header, Keys, SignatureCheck};
-pub use self::keys_error::KeysError;
+pub(crate) use self::keys_error::KeysError;
 use self::person::PersonClaims;
 use self::validation::ClaimRequirements;
 use self::web::DocumentClient;

@@ -107,7 +107,7 @@ pub(super) struct Matches(BTreeMap<String, BTreeSet<String>>);
 impl Matches {
     /// Replaces each JavaScript pattern of one subschema with a plain pattern that matches the same instances, and
     /// records the original.
-    pub fn substitute(
+    pub(crate) fn substitute(
         &self,
         keywords: &mut Map<String, Value>,
         instances: &[Instance<'_>],

@@ -103,7 +103,7 @@ impl Server {
     }
 
     /// The number of requests for `path`.
-    pub fn request_count(&self, path: &str) -> usize {
+    pub(crate) fn request_count(&self, path: &str) -> usize {
         let request = self.site.asked.lock().unwrap();
         request.iter().filter(|it| *it == path).count()
     }

@@ -7,6 +7,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use common::util::shorten::first_bytes;
 use rmcp::model::{
     LoggingLevel, LoggingMessageNotificationParam, ProgressNotificationParam, ProgressToken,
     ProtocolVersion,
@@ -74,7 +75,7 @@ impl CallNotifier {
         self.log(logging_level(level), text).await;
         if self.last_progress.elapsed() >= PROGRESS_INTERVAL {
             let line = text.lines().next_back().unwrap_or_default();
-            self.progress(cut(line, PROGRESS_BYTES_MAX)).await;
+            self.progress(first_bytes(line, PROGRESS_BYTES_MAX)).await;
         }
     }
 
@@ -108,7 +109,7 @@ impl CallNotifier {
         let data = if self.messages > LOG_MESSAGES_MAX {
             json!("further console lines are only in the output")
         } else {
-            json!(cut(text, LOG_BYTES_MAX))
+            json!(first_bytes(text, LOG_BYTES_MAX))
         };
         let message = LoggingMessageNotificationParam::new(level, data).with_logger("console");
         // A failed send can be ignored: a disconnect is detected through the call's cancellation.
@@ -125,10 +126,6 @@ impl CallNotifier {
         let progress = ProgressNotificationParam::new(token, seconds).with_message(text);
         let _ = self.peer.notify_progress(progress).await;
     }
-}
-
-fn cut(text: &str, bytes_max: usize) -> &str {
-    &text[..text.floor_char_boundary(bytes_max)]
 }
 
 fn logging_level(level: ConsoleLevel) -> LoggingLevel {

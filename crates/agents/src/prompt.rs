@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use common::util::shorten;
 use models::Message;
 
 const ROLE: &str = "\
@@ -74,8 +75,8 @@ pub(super) fn retained_messages(messages: &[String], bytes_max: usize) -> String
         if text.len() <= share {
             result.push_str(text);
         } else {
-            let head = &text[..text.floor_char_boundary(share / 2)];
-            let tail = &text[text.ceil_char_boundary(text.len() - share / 2)..];
+            let head = shorten::first_bytes(text, share / 2);
+            let tail = shorten::last_bytes(text, share / 2);
             let _ = write!(result, "{head}\n[… omitted …]\n{tail}");
         }
     }

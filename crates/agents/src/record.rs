@@ -5,6 +5,7 @@ use cluster::proto::{AgentRecord, AgentState};
 use common::caller::Owner;
 use common::config::RunOptions;
 use common::util::clock::rfc3339;
+use common::util::shorten;
 use models::Usage;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -131,10 +132,7 @@ impl Summary {
 
 /// Shortens a text for the summary.
 pub(super) fn excerpt(text: &str) -> String {
-    match text.len() <= TEXT_BYTES_MAX {
-        true => text.to_owned(),
-        false => format!("{}…", &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]),
-    }
+    shorten::ellipsize_bytes(text, TEXT_BYTES_MAX)
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {

@@ -1,6 +1,7 @@
 //! Runs a project's setup command in a new workspace.
 
 use common::caller::Caller;
+use common::util::shorten;
 use runs::run::{ExecutionRequest, Language};
 use sessions::Target;
 
@@ -66,8 +67,7 @@ impl Agents {
             ));
         };
         let output = reply.output.trim_end();
-        let output =
-            &output[output.ceil_char_boundary(output.len().saturating_sub(OUTPUT_BYTES_MAX))..];
+        let output = shorten::last_bytes(output, OUTPUT_BYTES_MAX);
         let message = format!(
             "The project's setup command failed: {}. Its output ends with {output:?}",
             error.message

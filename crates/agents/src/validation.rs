@@ -1,6 +1,7 @@
 //! Validates the fields of requests to agents.
 
 use base::names::is_name;
+use common::util::shorten;
 use models::Model;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
@@ -80,15 +81,8 @@ pub(super) fn title(new: &NewAgent) -> Result<String, Error> {
     }
 }
 
-/// Cuts a long title after a word, unless that would lose more than half of it.
 fn shorten_title(line: String) -> String {
-    if line.chars().count() <= DEFAULT_TITLE_CHARS_MAX {
-        return line;
-    }
-    let mut title: String = line.chars().take(DEFAULT_TITLE_CHARS_MAX).collect();
-    let space = title.rfind(' ').filter(|space| *space >= title.len() / 2);
-    title.truncate(space.unwrap_or_else(|| title.floor_char_boundary(title.len() - 1)));
-    format!("{}…", title.trim_end())
+    shorten::ellipsize_words(line, DEFAULT_TITLE_CHARS_MAX)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use common::util::hex;
+use common::util::shorten;
 use serde::de::DeserializeOwned;
 
 /// Maximum length of a key or a cause. A decoder's message may quote a value of any size.
@@ -107,8 +108,7 @@ impl fmt::Display for RecordKey<'_> {
 }
 
 fn bounded_text(value: &dyn fmt::Display) -> Box<str> {
-    let text = value.to_string();
-    text[..text.floor_char_boundary(TEXT_BYTES_MAX)].into()
+    shorten::first_bytes(&value.to_string(), TEXT_BYTES_MAX).into()
 }
 
 #[cfg(test)]

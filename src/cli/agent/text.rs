@@ -7,6 +7,7 @@ use agents::code_tool::strip_escapes;
 use agents::{
     Agent, AgentDelta, AgentEvent, AgentEventKind, AgentOutput, AgentToolCall, DeltaKind,
 };
+use common::util::shorten;
 
 const RESULT_LINES_MAX: usize = 6;
 const LINE_CHARS_MAX: usize = 160;
@@ -241,9 +242,10 @@ impl<W: Write> Transcript<W> {
     }
 
     fn shorten(&self, line: &str) -> String {
-        match line.char_indices().nth(LINE_CHARS_MAX) {
-            Some((end, _)) if !self.is_full => format!("{}…", &line[..end]),
-            _ => line.to_owned(),
+        if self.is_full {
+            line.to_owned()
+        } else {
+            shorten::ellipsize_chars(line, LINE_CHARS_MAX)
         }
     }
 

@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use agents::code_tool::truncate::head_and_tail;
 use agents::code_tool::{ERROR_BYTES_MAX, ReplyText};
 use common::util::json_text;
+use common::util::shorten::head_and_tail;
 use rmcp::model::{CallToolResult, ContentBlock};
 use runs::run::{Execution, Status};
 use runs::workspace::{FileContents, RunAttachments};

@@ -1,6 +1,6 @@
 //! The tool session_diff.
 
-use agents::code_tool::truncate::head_and_tail;
+use common::util::shorten::head_and_tail;
 use rmcp::model::CallToolResult;
 use runs::files::{DiffRequest, Files};
 use wire::SessionDiffBody;

@@ -1,8 +1,8 @@
 //! The session tools: list, inspect, compare, fork, reset, rename and delete sessions.
 
 use agents::code_tool::result_text;
-use agents::code_tool::truncate::one_line;
 use common::caller::Caller;
+use common::util::shorten::one_line;
 use rmcp::model::{CallToolResult, JsonObject};
 use serde_json::{Value, json};
 use sessions::{Point, Sessions};

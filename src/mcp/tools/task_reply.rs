@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use agents::code_tool::truncate::head_and_tail;
 use agents::code_tool::{ReplyText, final_report};
+use common::util::shorten::head_and_tail;
 use rmcp::model::{CallToolResult, ContentBlock};
 use runs::run::{Execution, RequestSummary};
 use runs::workspace::RunAttachments;

@@ -6,7 +6,7 @@
 //! * `python`: the description of `run_python`.
 //! * `definition`: the tool that a client library offers, for one caller, session and set of client tools.
 //! * `reply`: the text and images of a run or a task.
-//! * `result_text`, `escapes`, `truncate`: make a result compact, remove terminal sequences, and bound a text.
+//! * `result_text`, `escapes`: make a result compact, and remove terminal sequences.
 
 mod causes;
 mod definition;
@@ -16,7 +16,6 @@ mod features;
 mod python;
 mod reply;
 pub mod result_text;
-pub mod truncate;
 
 pub use self::causes::without_repeated_cause;
 pub use self::definition::{CodeTool, CodeToolDefinition};

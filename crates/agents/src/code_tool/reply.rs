@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use common::error_code::ErrorCode;
 use common::hint::Reader;
+use common::util::shorten::head_and_tail;
 use runs::files::quoted_path;
 use runs::run::{ExecutionError, Status, StoredReply, discarded_warning, with_commit_hint};
 use runs::workspace::{FileContents, Picture, RunAttachments};
@@ -11,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use tasks::{Task, TaskStatus};
 use utoipa::ToSchema;
 
-use super::truncate::head_and_tail;
 use super::{is_traceback, result_text, strip_escapes};
 
 /// Size that the error, result and output share. A model can follow this much, and clients display it in full.

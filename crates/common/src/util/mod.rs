@@ -13,4 +13,5 @@ pub mod media_type;
 pub mod raw_json;
 pub mod record_file;
 pub mod repeated_fields;
+pub mod shorten;
 pub mod text;

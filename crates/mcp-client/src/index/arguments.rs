@@ -1,11 +1,12 @@
 //! Validates the arguments of a call, and names the nearest valid field for a wrong one.
 
 use boon::{Compiler, ErrorKind, SchemaIndex, Schemas, SchemeUrlLoader};
+use common::util::shorten::ellipsize_bytes;
 use serde_json::{Map, Value, json};
 
 use super::integers::SAFE_INTEGER_MAX;
+use super::names;
 use super::simplify::simplify;
-use super::{names, truncated};
 
 const SCHEMA_URL: &str = "urn:tool";
 const REASONS_MAX: usize = 6;
@@ -88,7 +89,10 @@ impl ArgumentValidator {
             unknown.retain(|it| it.is_top_level && names::is_misspelling(it.written, it.nearest));
         }
         let suggestions = unknown.iter().map(|it| {
-            let (written, nearest) = (truncated(it.written, 64), truncated(it.nearest, 128));
+            let (written, nearest) = (
+                ellipsize_bytes(it.written, 64),
+                ellipsize_bytes(it.nearest, 128),
+            );
             format!("there is no field '{written}' (did you mean '{nearest}'?)")
         });
         reasons.splice(0..0, suggestions);
@@ -138,10 +142,10 @@ fn has_large_number(value: &Value) -> bool {
 /// Collects the first leaves of a validation error. The inner nodes only say that something below them failed.
 fn collect_reasons(error: &boon::ValidationError<'_, '_>, reasons: &mut Vec<String>) {
     if error.causes.is_empty() {
-        let rule = truncated(&error.kind.to_string(), REASON_BYTES_MAX);
+        let rule = ellipsize_bytes(&error.kind.to_string(), REASON_BYTES_MAX);
         reasons.push(match error.instance_location.to_string() {
             place if place.is_empty() => rule,
-            place => format!("at '{}': {rule}", truncated(&place, REASON_BYTES_MAX)),
+            place => format!("at '{}': {rule}", ellipsize_bytes(&place, REASON_BYTES_MAX)),
         });
     }
     for cause in &error.causes {

@@ -169,11 +169,3 @@ impl IndexedTool {
             .get_or_init(|| Terms::of(&self.server, &self.tool))
     }
 }
-
-/// Shortens a text to about `bytes_max` bytes.
-fn truncated(text: &str, bytes_max: usize) -> String {
-    match text.len() > bytes_max {
-        true => format!("{}…", &text[..text.floor_char_boundary(bytes_max)]),
-        false => text.to_owned(),
-    }
-}

@@ -1,10 +1,10 @@
 //! Renders a tool as a TypeScript signature, which takes far fewer tokens than its JSON Schema.
 
+use common::util::shorten::ellipsize_bytes;
 use serde_json::{Map, Value};
 
 use super::names::is_identifier;
 use super::simplify::simplify;
-use super::truncated;
 use crate::Tool;
 
 const DESCRIPTION_BYTES_MAX: usize = 1000;
@@ -46,14 +46,14 @@ pub(super) fn render(expression: &str, tool: &Tool, fills_defaults: bool) -> Str
     };
     text.push_str(&format!(
         "{}({parameter}): Promise<{result}>",
-        truncated(expression, 600)
+        ellipsize_bytes(expression, 600)
     ));
     text
 }
 
 /// A comment on one line. The text cannot end the comment.
 fn comment(text: &str, bytes_max: usize) -> Option<String> {
-    let text = truncated(text.trim(), bytes_max);
+    let text = ellipsize_bytes(text.trim(), bytes_max);
     let words: Vec<_> = text.split_whitespace().collect();
     (!words.is_empty()).then(|| format!("/** {} */", words.join(" ").replace("*/", "*\\/")))
 }
@@ -195,11 +195,11 @@ fn object_type(schema: &Value, levels: usize, indent: usize) -> String {
 
 fn field_comment(schema: &Value) -> Option<String> {
     let description = schema["description"].as_str().unwrap_or_default();
-    let mut text = truncated(description, FIELD_DESCRIPTION_BYTES_MAX);
+    let mut text = ellipsize_bytes(description, FIELD_DESCRIPTION_BYTES_MAX);
     if let Some(default) = schema.get("default").filter(|it| !it.is_null()) {
         text.push_str(&format!(
             " @default {}",
-            truncated(&default.to_string(), 60)
+            ellipsize_bytes(&default.to_string(), 60)
         ));
     }
     comment(&text, usize::MAX)

@@ -1,5 +1,7 @@
 //! Tells the model and the caller how a workspace differs from its project.
 
+use common::util::shorten;
+
 use super::CopySettings;
 use super::plan::CopyPlan;
 
@@ -9,12 +11,7 @@ const NAMED_PATH_BYTES_MAX: usize = 120;
 
 fn enumerate(paths: &[String]) -> String {
     let named = paths.iter().take(NAMED_PATHS_MAX);
-    let named = named.map(|path| {
-        format!(
-            "{:?}",
-            &path[..path.floor_char_boundary(NAMED_PATH_BYTES_MAX)]
-        )
-    });
+    let named = named.map(|path| format!("{:?}", shorten::first_bytes(path, NAMED_PATH_BYTES_MAX)));
     let named = named.collect::<Vec<_>>().join(", ");
     match paths.len().saturating_sub(NAMED_PATHS_MAX) {
         0 => named,

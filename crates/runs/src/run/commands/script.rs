@@ -2,6 +2,7 @@
 
 use common::config::CommandsConfig;
 use common::error_code::{CallerError, ErrorCode};
+use common::util::shorten;
 use serde::Deserialize;
 use worker_protocol::Done;
 
@@ -9,6 +10,9 @@ use super::protocol::CommandFailure;
 use crate::run::limits::Limits;
 use crate::run::runs::Inner;
 use crate::run::{Error, ExecutionError, ExecutionRequest, LimitOverrides, Status, StoredReply};
+
+/// The node does not trust the worker to limit its messages.
+const MESSAGE_BYTES_MAX: usize = 4096;
 
 /// A shell reports the signal that killed a program as this number plus the signal's.
 const SIGNAL_EXIT_CODE_BASE: i32 = 128;
@@ -142,7 +146,7 @@ impl ScriptOutcome {
                     Some(ErrorCode::CommandLimit) => (ErrorCode::CommandLimit, "CommandLimit"),
                     _ => (ErrorCode::CommandFailed, "CommandFailed"),
                 };
-                let message = clip(&failure.message);
+                let message = shorten::first_bytes(&failure.message, MESSAGE_BYTES_MAX);
                 Some(ExecutionError::new(
                     code,
                     name,
@@ -177,16 +181,11 @@ impl ScriptOutcome {
                 .warning
                 .iter()
                 .chain(self.notes.iter().take(NOTES_MAX))
-                .map(|warning| clip(warning).to_owned())
+                .map(|warning| shorten::first_bytes(warning, MESSAGE_BYTES_MAX).to_owned())
                 .collect(),
             ..StoredReply::new(status)
         }
     }
-}
-
-/// The node does not trust the worker to limit its messages.
-fn clip(message: &str) -> &str {
-    &message[..message.floor_char_boundary(4096)]
 }
 
 /// The reply for a script that reached its deadline.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use common::config::RunConfig;
 use common::error_code::{CallerError as _, ErrorCode};
+use common::util::shorten::truncated;
 use serde_json::value::RawValue;
 use stored_data::quotas::QuotaError;
 use supervisor::session::CommitRefusal;
@@ -201,7 +202,7 @@ fn failed(
     message: String,
     hint: Option<Cow<'static, str>>,
 ) -> StoredReply {
-    let message = clip(message, MESSAGE_BYTES_MAX);
+    let message = truncated(message, MESSAGE_BYTES_MAX);
     StoredReply {
         error: Some(ExecutionError {
             hint,
@@ -244,7 +245,7 @@ fn timed_out(report: &TimeoutReport, limits: &Limits, config: &RunConfig) -> Sto
         hint,
     );
     if let Some(error) = &mut reply.error {
-        error.stack = stack.map(|stack| clip(stack, MESSAGE_BYTES_MAX));
+        error.stack = stack.map(|stack| truncated(stack, MESSAGE_BYTES_MAX));
         error.line = (report.line > 0).then_some(report.line);
         error.column = (report.column > 0).then_some(report.column);
     }
@@ -293,7 +294,7 @@ fn from_done(done: Done, limits: &Limits, config: &RunConfig) -> StoredReply {
     let mut warnings = done.warnings;
     warnings.truncate(WARNINGS_MAX);
     for warning in &mut warnings {
-        *warning = clip(std::mem::take(warning), MESSAGE_BYTES_MAX);
+        *warning = truncated(std::mem::take(warning), MESSAGE_BYTES_MAX);
     }
     let mut result_truncated = done.result_truncated;
     if let Some(error) = done.error {
@@ -319,7 +320,7 @@ fn from_done(done: Done, limits: &Limits, config: &RunConfig) -> StoredReply {
         None => {}
     }
     result_truncated |= done.result_text.len() > bytes_max;
-    let result_text = clip(done.result_text, bytes_max);
+    let result_text = truncated(done.result_text, bytes_max);
     if result_truncated {
         let left_out = match result {
             None => " and there is no `result`",
@@ -345,7 +346,7 @@ fn from_script_error(error: ScriptError, limits: &Limits, config: &RunConfig) ->
             .filter(|_| !limits.is_python)
             .map(Cow::from)
     } else {
-        Some(clip(error.hint.clone(), 2048).into())
+        Some(truncated(error.hint.clone(), 2048).into())
     };
     let (code, hint): (_, Option<Cow<'static, str>>) = match error.kind() {
         ErrorKind::Thrown => (ErrorCode::ScriptError, script_hint),
@@ -392,9 +393,16 @@ fn from_script_error(error: ScriptError, limits: &Limits, config: &RunConfig) ->
         _ => Status::Failed,
     };
     let position = |number| (number > 0).then_some(number);
-    let mut reply = failed(status, code, &clip(error.name, 256), error.message, hint);
+    let mut reply = failed(
+        status,
+        code,
+        &truncated(error.name, 256),
+        error.message,
+        hint,
+    );
     if let Some(told) = &mut reply.error {
-        told.stack = Some(clip(error.stack, MESSAGE_BYTES_MAX)).filter(|stack| !stack.is_empty());
+        told.stack =
+            Some(truncated(error.stack, MESSAGE_BYTES_MAX)).filter(|stack| !stack.is_empty());
         told.line = position(error.line);
         told.column = position(error.column);
     }
@@ -404,13 +412,6 @@ fn from_script_error(error: ScriptError, limits: &Limits, config: &RunConfig) ->
 /// Builds a hint that names the request field and the server flag that raise a limit.
 fn raise_limit_hint(field: &str, flag: &str, max: u64) -> Cow<'static, str> {
     format!("raise `{field}`, up to {max} on this server (--{flag}-max)").into()
-}
-
-fn clip(mut text: String, bytes_max: usize) -> String {
-    if text.len() > bytes_max {
-        text.truncate(text.floor_char_boundary(bytes_max));
-    }
-    text
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use cluster::proto::{LetterKind, TaskAsk, TaskProgram, TaskStep};
 use common::config::OnUnknown;
 use common::util::clock::now_ms;
 use common::util::json_text;
+use common::util::shorten;
 use egress::{FailureCode, ReplyHead, Verdict};
 use futures::future::join_all;
 use serde_json::value::to_raw_value;
@@ -201,13 +202,8 @@ impl Recovery<'_> {
         /// The arguments tell a person which of several calls is meant.
         const ARGUMENTS_BYTES_MAX: usize = 200;
         let arguments = call.client_arguments().unwrap_or_default();
-        let shown = &arguments[..arguments.floor_char_boundary(ARGUMENTS_BYTES_MAX)];
-        let ellipsis = if shown.len() < arguments.len() {
-            "…"
-        } else {
-            ""
-        };
-        let known = format!("{shown}{ellipsis} was claimed by a client that stopped responding");
+        let shown = shorten::ellipsize_bytes(arguments, ARGUMENTS_BYTES_MAX);
+        let known = format!("{shown} was claimed by a client that stopped responding");
         if let Some(answer) = supplied.and_then(|outcome| self.supplied_answer(call, outcome)) {
             return CallResolution::Answered(answer);
         }

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use common::util::shorten;
+
 use super::KeysError;
 
 /// Why token verification could not be initialized.
@@ -172,8 +174,5 @@ impl TokenError {
 /// Truncates untrusted text to a length that is suitable for a log line.
 pub fn excerpt(text: &str) -> String {
     const CHARACTERS_MAX: usize = 100;
-    match text.char_indices().nth(CHARACTERS_MAX) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
-    }
+    shorten::ellipsize_chars(text, CHARACTERS_MAX)
 }

@@ -20,6 +20,7 @@ use boon::{
     CompileError, Compiler, ErrorKind, SchemaIndex, Schemas, SchemeUrlLoader, ValidationError,
 };
 use common::caller::Owner;
+use common::util::shorten;
 use serde_json::{Map, Value, json};
 
 pub(super) use self::patterns::Matcher;
@@ -214,12 +215,7 @@ fn reasons(report: &str) -> String {
         .skip(usize::from(report.contains('\n')))
         .take(5);
     let lines = lines.map(|line| line.trim_start_matches([' ', '-']).replace("at '': ", ""));
-    let mut text = lines.collect::<Vec<_>>().join("; ");
+    let text = lines.collect::<Vec<_>>().join("; ");
     // Cut out the middle, because a reason starts with the value and ends with the rule.
-    if text.len() > REASON_BYTES_MAX {
-        let start = text.floor_char_boundary(REASON_BYTES_MAX / 2);
-        let end = text.floor_char_boundary(text.len() - REASON_BYTES_MAX / 2);
-        text.replace_range(start..end, "…");
-    }
-    text
+    shorten::ellipsize_middle(text, REASON_BYTES_MAX)
 }

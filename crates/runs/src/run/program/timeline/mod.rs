@@ -3,6 +3,7 @@
 mod recorder;
 
 use cluster::proto::{ApprovalDecision, TaskApproval};
+use common::util::shorten;
 use egress::CallRecord;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -157,10 +158,7 @@ impl TimelineSegment {
 
 /// Cuts a text to the length that an event stores.
 pub fn excerpt(text: &str) -> String {
-    if text.len() <= TEXT_BYTES_MAX {
-        return text.to_owned();
-    }
-    format!("{}…", &text[..text.floor_char_boundary(TEXT_BYTES_MAX)])
+    shorten::ellipsize_bytes(text, TEXT_BYTES_MAX)
 }
 
 /// The id of the event of a call or signal.

@@ -1,6 +1,58 @@
-//! Truncation of long text in tool replies.
+//! Shortens text without splitting a character. Only the width of a terminal is handled elsewhere, in the command line.
 
 use std::borrow::Cow;
+
+/// The first `bytes_max` bytes at most.
+pub fn first_bytes(text: &str, bytes_max: usize) -> &str {
+    &text[..text.floor_char_boundary(bytes_max)]
+}
+
+/// The last `bytes_max` bytes at most.
+pub fn last_bytes(text: &str, bytes_max: usize) -> &str {
+    &text[text.ceil_char_boundary(text.len().saturating_sub(bytes_max))..]
+}
+
+/// Like [`first_bytes`], but reuses the buffer.
+pub fn truncated(mut text: String, bytes_max: usize) -> String {
+    text.truncate(text.floor_char_boundary(bytes_max));
+    text
+}
+
+/// The first `bytes_max` bytes at most, followed by `…` if there are more.
+pub fn ellipsize_bytes(text: &str, bytes_max: usize) -> String {
+    if text.len() <= bytes_max {
+        return text.to_owned();
+    }
+    format!("{}…", first_bytes(text, bytes_max))
+}
+
+/// The first `chars_max` characters, followed by `…` if there are more.
+pub fn ellipsize_chars(text: &str, chars_max: usize) -> String {
+    let end = text.char_indices().nth(chars_max);
+    ellipsize_bytes(text, end.map_or(text.len(), |(offset, _)| offset))
+}
+
+/// At most `chars_max` characters, including the `…` of a longer text. That is cut after a word, unless this would lose
+/// more than half.
+pub fn ellipsize_words(text: String, chars_max: usize) -> String {
+    if text.chars().count() <= chars_max {
+        return text;
+    }
+    let start: String = text.chars().take(chars_max).collect();
+    let space = start.rfind(' ').filter(|space| *space >= start.len() / 2);
+    let bytes_max = space.unwrap_or(start.len().saturating_sub(1));
+    format!("{}…", first_bytes(&start, bytes_max).trim_end())
+}
+
+/// Replaces the middle of a text with `…`, so that about `bytes_max` bytes remain.
+pub fn ellipsize_middle(mut text: String, bytes_max: usize) -> String {
+    if text.len() > bytes_max {
+        let start = text.floor_char_boundary(bytes_max / 2);
+        let end = text.floor_char_boundary(text.len() - bytes_max / 2);
+        text.replace_range(start..end, "…");
+    }
+    text
+}
 
 /// Truncates text longer than `bytes_max` to its start and end, preferably at line breaks. A marker line in between
 /// gives the number of omitted bytes and the text from `whole`, which says how to get the full text.
@@ -28,7 +80,7 @@ pub fn head_and_tail<'a>(
 /// Puts text on one line, and truncates it to about `bytes_max` with a note of its full size.
 pub fn one_line(text: &str, bytes_max: usize) -> String {
     let text = text.trim();
-    let start = &text[..text.floor_char_boundary(bytes_max)];
+    let start = first_bytes(text, bytes_max);
     let line = start.lines().map(str::trim).collect::<Vec<_>>().join("\\n");
     match start.len() < text.len() {
         true => format!("{line}... [{} bytes in all]", text.len()),
@@ -59,6 +111,18 @@ fn cut_after(text: &str, at: usize) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn never_splits_a_character() {
+        assert_eq!(first_bytes("aéé", 4), "aé");
+        assert_eq!(last_bytes("ééa", 4), "éa");
+        assert_eq!(truncated("aéé".into(), 4), "aé");
+        assert_eq!(ellipsize_bytes("aéé", 4), "aé…");
+        assert_eq!(ellipsize_bytes("aéé", 5), "aéé");
+        assert_eq!(ellipsize_chars("aéé", 2), "aé…");
+        assert_eq!(ellipsize_chars("aéé", 3), "aéé");
+        assert_eq!(ellipsize_middle("éééé".into(), 6), "é…éé");
+    }
 
     fn cut(text: &str, bytes_max: usize) -> Cow<'_, str> {
         head_and_tail(text, bytes_max, || "ask for all".into())

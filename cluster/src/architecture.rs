@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::proto::{EngineRecord, NodeRecord};
-use crate::state::ARCHITECTURES;
+use crate::state::Feature;
 
 /// The architecture of a node or an engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ impl Architecture {
     pub fn required_level(self) -> u32 {
         match self {
             Self::X86_64 => 0,
-            Self::Aarch64 => ARCHITECTURES,
+            Self::Aarch64 => Feature::Architectures.level(),
         }
     }
 }

@@ -7,7 +7,7 @@ use base::names::Name;
 use super::{Downtime, Liveness};
 use crate::proto::command::Kind;
 use crate::proto::{DeleteSession, SessionRecord};
-use crate::state::{PAGE_ROWS_MAX, PREVIOUS_HEAPS_LEVEL, StateReader, StoreError};
+use crate::state::{Feature, PAGE_ROWS_MAX, StateReader, StoreError};
 
 /// Nobody can use a session during an outage or in a backup, so a node that has just started waits for the session's
 /// idle timeout, but no longer than this.
@@ -101,7 +101,7 @@ async fn deletion(
     Ok(Some(Kind::DeleteSession(DeleteSession {
         session_id: session.id,
         if_heap: Some(session.heap_id),
-        keeps_left: state.all_members_support(PREVIOUS_HEAPS_LEVEL),
+        keeps_left: state.all_members_support(Feature::PreviousHeaps),
     })))
 }
 

@@ -22,7 +22,7 @@ use crate::node::{Failure, Options, Phase};
 use crate::peers::Peers;
 use crate::proto::peer_client::PeerClient;
 use crate::proto::{AdoptRequest, JoinRequest};
-use crate::state::COMPUTE_NODES;
+use crate::state::Feature;
 
 /// Interval between two rounds of contacting the peers.
 const ROUND_INTERVAL: Duration = Duration::from_millis(300);
@@ -150,7 +150,9 @@ impl Bootstrap<'_> {
         }));
         if self.options.compute {
             // An older member would admit this node as an ordinary learner.
-            for peer in found.extract_if(.., |peer| peer.level < Some(COMPUTE_NODES)) {
+            for peer in
+                found.extract_if(.., |peer| peer.level < Some(Feature::ComputeNodes.level()))
+            {
                 missing.push(format!(
                     "{} (its version does not support compute nodes: upgrade it)",
                     peer.route
@@ -236,8 +238,8 @@ impl Bootstrap<'_> {
     }
 
     fn refuse_if_known(&self, marker: &Marker, peer: &PeerInfo) -> Result<(), Failure> {
-        let can_replace =
-            peer.asker_is_learner || (self.replaces_voter() && peer.level >= Some(COMPUTE_NODES));
+        let can_replace = peer.asker_is_learner
+            || (self.replaces_voter() && peer.level >= Some(Feature::ComputeNodes.level()));
         match peer.asker {
             Some((node, directory)) if directory != Some(marker.directory_id) && !can_replace => {
                 Err(Failure::Known {

@@ -16,7 +16,7 @@ use crate::node::Core;
 use crate::proto::admin_client::AdminClient;
 use crate::proto::command::Kind;
 use crate::proto::{ListKeysRequest, NodeDown, NodeUp};
-use crate::state::{COMPUTE_NODES, LEVEL};
+use crate::state::{Feature, LEVEL};
 
 const LEVEL_OF_0_1_0: u32 = 3;
 const LEVEL_OF_0_2_0: u32 = 7;
@@ -56,7 +56,7 @@ pub(crate) fn check_architecture(
     core: &Core,
     architecture: Architecture,
 ) -> Result<(), ChangeError> {
-    match core.state.member_below(architecture.required_level()) {
+    match core.state.member_below_level(architecture.required_level()) {
         None => Ok(()),
         Some(node) => Err(ChangeError::Architecture {
             architecture,
@@ -72,7 +72,7 @@ pub(crate) fn check_architecture(
 pub(super) async fn check_compute(core: &Core, deadline: Instant) -> Result<(), ChangeError> {
     let caught_up = core.linearizable(deadline).await;
     caught_up.map_err(|_| ChangeError::Unknown)?;
-    match core.state.member_below(COMPUTE_NODES) {
+    match core.state.member_below(Feature::ComputeNodes) {
         None => Ok(()),
         Some(node) => Err(ChangeError::ComputeUnsupported {
             member: core.peers.name_of(node),

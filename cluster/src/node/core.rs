@@ -192,12 +192,12 @@ impl Core {
     ) -> Result<Committed, ProposeError> {
         let mut level = level_for(&kind, writer);
         // A member that does not support the command would stop when applying it.
-        if let Some(node) = self.state.member_below(level) {
+        if let Some(node) = self.state.member_below_level(level) {
             return Err(ProposeError::OlderMember { node });
         }
-        for &preferred in crate::state::preferred_levels(&kind, writer.principal, writer.owner) {
-            if preferred > level && self.state.all_members_support(preferred) {
-                level = preferred;
+        for &preferred in crate::state::preferred_features(&kind, writer.principal, writer.owner) {
+            if preferred.level() > level && self.state.all_members_support(preferred) {
+                level = preferred.level();
             }
         }
         let give_up = pin!(give_up);

@@ -13,7 +13,7 @@ use crate::leader::{Scheduler, schedules};
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
 use crate::proto::{FireTask, Reason, TaskState};
-use crate::state::{OWNER_SHARES, PAGE_ROWS_MAX, StoreError};
+use crate::state::{Feature, PAGE_ROWS_MAX, StoreError};
 
 /// Timeout for one proposal, after which the loop reevaluates the assignments.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -140,7 +140,7 @@ async fn fire(core: &Core, mut occurrence: FireTask) {
     if !owner.is_empty() && !core.proposer.knows_quotas() {
         return;
     }
-    let has_limits = core.state.all_members_support(OWNER_SHARES);
+    let has_limits = core.state.all_members_support(Feature::OwnerShares);
     if has_limits {
         occurrence.live_max = core.options.tasks_live_max;
         occurrence.waiting_max = core.options.tasks_waiting_max;

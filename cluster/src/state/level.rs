@@ -8,169 +8,178 @@ use crate::proto::{self};
 /// for it. A node that receives a command above its own level stops instead of diverging.
 pub const LEVEL: u32 = 12;
 
-/// First level at which a session can move to another engine.
-pub(super) const ENGINE_MOVES: u32 = 2;
+/// A change to what nodes exchange or apply, which needs the support of all members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Feature {
+    /// A session can move to another engine.
+    EngineMoves,
+    /// A retried task releases the heap created by its previous attempt.
+    HeapRelease,
+    /// A task records why its attempts failed, and an attempt that never started is not counted.
+    AttemptHistory,
+    /// The heaps that sessions were moved away from are recorded.
+    PreviousHeaps,
+    /// Network access: sessions have host allowlists, and a task that has made an external call is not retried.
+    Egress,
+    /// Resource owners and API keys.
+    Owners,
+    /// Commits and packages reference packs (blobs of file contents).
+    Packs,
+    /// Durable programs: a task can take steps, wait without a node, and receive signals.
+    Programs,
+    /// A session claim can declare that a recent claim has lapsed.
+    LapsedClaims,
+    /// A call can wait for an approval, and a task can have files and require capabilities.
+    Approvals,
+    /// Sessions and tasks have tool allowlists.
+    Tools,
+    /// Runs can be shell commands.
+    Commands,
+    /// Agents.
+    Agents,
+    /// Nodes route sessions and tasks by architecture.
+    Architectures,
+    /// Templates.
+    Templates,
+    /// Nodes lock a project while they change it, and enforce its owners and the caps on budgets.
+    ProjectGuards,
+    /// Agents reserve their workspaces and mark their tool calls, and at which the tasks of those calls share their
+    /// agent's quota and lifetime.
+    AgentResources,
+    /// Nodes hand runs over to less loaded nodes.
+    Handovers,
+    /// The session option `persist_tmp`, file requests for `/tmp`, and the options of `bash` runs.
+    CommandOptions,
+    /// Logins to other MCP servers.
+    ServerLogins,
+    /// Sessions have labels, idle timeouts and idempotent creation, a reset counts as a use, and a run can require a
+    /// session's id.
+    SessionIdentity,
+    /// Compute nodes.
+    ComputeNodes,
+    /// An import pins its heaps and blobs.
+    ImportPins,
+    /// Members apply the run options in an agent's settings.
+    AgentRunOptions,
+    /// Members read the images, interrupts and retained messages in an agent's events.
+    AgentInputs,
+    /// Every node keeps a workspace's copies of ignored files out of diffs and applies.
+    ProjectEnvironments,
+    /// Heaps, tasks and agents record their contributors, who cannot decide approvals.
+    Contributors,
+    /// A task records that it was transferred to another owner.
+    TransferredTasks,
+    /// The events of the agents' webhook are replicated.
+    AgentNotifications,
+    /// Histories are packed and trimmed, and at which one command can collect a chain of heaps.
+    HistoryPacks,
+    /// A schedule can be paused and triggered.
+    ScheduleControl,
+    /// A request can declare tools that its client runs.
+    ClientTools,
+    /// A schedule is recomputed when the time goes back.
+    ScheduleRewinds,
+    /// A leader obeys the cluster-wide pause of tasks.
+    TaskPause,
+    /// A run with an idempotency key commits a marker before its first side effect.
+    RunMarkers,
+    /// A commit's entry also records the commit's blobs.
+    CommitBlobs,
+    /// Buffered signals count towards their owner's stored bytes.
+    SignalCharges,
+    /// A full table still admits an owner who has few of its rows, and schedules obey the task limits.
+    OwnerShares,
+    /// An owner can purge deleted data, and unreferenced blobs are counted per owner.
+    Purges,
+    /// An operator can erase an owner, a session or a task.
+    Erasures,
+    /// A run or a task can be Python.
+    Python,
+    /// An engine can be suspended.
+    EngineSuspension,
+    /// A node routes the answer to an MCP form to the node that showed it.
+    McpForms,
+    /// A session lists its unfinished durable programs, and they can hold it.
+    SessionHolds,
+    /// A trim frees file contents and the heaps of keys and finished tasks, also on a low disk.
+    CompleteTrims,
+    /// An erasure records that the bucket retains old versions.
+    VersionedBuckets,
+    /// A session records why it was not migrated.
+    MigrationObstacles,
+    /// Nodes read compressed packs and records, and a history pack can replace the blobs of deltas.
+    CompressedPacks,
+}
 
-/// First level at which nodes route sessions and tasks by architecture.
-pub(crate) const ARCHITECTURES: u32 = 9;
+impl Feature {
+    /// The first level that has the feature. A released feature never changes its level.
+    pub const fn level(self) -> u32 {
+        match self {
+            Self::EngineMoves => 2,
+            Self::HeapRelease => 3,
+            Self::AttemptHistory | Self::PreviousHeaps => 4,
+            Self::Egress => 5,
+            Self::Owners => 6,
+            Self::Packs | Self::Programs | Self::LapsedClaims => 7,
+            Self::Approvals | Self::Tools | Self::Commands | Self::Agents => 8,
+            Self::Architectures | Self::Templates => 9,
+            Self::ProjectGuards
+            | Self::AgentResources
+            | Self::Handovers
+            | Self::CommandOptions
+            | Self::ServerLogins
+            | Self::SessionIdentity
+            | Self::ComputeNodes
+            | Self::ImportPins
+            | Self::AgentRunOptions
+            | Self::AgentInputs
+            | Self::ProjectEnvironments
+            | Self::Contributors
+            | Self::TransferredTasks
+            | Self::AgentNotifications
+            | Self::HistoryPacks
+            | Self::ScheduleControl
+            | Self::ClientTools => 10,
+            Self::ScheduleRewinds
+            | Self::TaskPause
+            | Self::RunMarkers
+            | Self::CommitBlobs
+            | Self::SignalCharges
+            | Self::OwnerShares
+            | Self::Purges
+            | Self::Erasures
+            | Self::Python
+            | Self::EngineSuspension => 11,
+            Self::McpForms
+            | Self::SessionHolds
+            | Self::CompleteTrims
+            | Self::VersionedBuckets
+            | Self::MigrationObstacles
+            | Self::CompressedPacks => 12,
+        }
+    }
+}
 
-/// First level at which a retried task releases the heap created by its previous attempt.
-pub(crate) const HEAP_RELEASE_LEVEL: u32 = 3;
-/// First level at which a task records why its attempts failed, and an attempt that never started is not counted.
-pub const ATTEMPT_HISTORY_LEVEL: u32 = 4;
-
-/// First level at which the heaps that sessions were moved away from are recorded.
-pub const PREVIOUS_HEAPS_LEVEL: u32 = 4;
-
-/// First level with network access: sessions have host allowlists, and a task that has made an external call is not
-/// retried.
-pub const EGRESS_LEVEL: u32 = 5;
-
-/// First level with resource owners and API keys.
-pub const OWNERS: u32 = 6;
-
-/// First level at which commits and packages reference packs (blobs of file contents).
-pub const PACKS: u32 = 7;
-
-/// First level with durable programs: a task can take steps, wait without a node, and receive signals.
-pub const PROGRAMS: u32 = 7;
-
-/// First level at which a session claim can declare that a recent claim has lapsed.
-pub const LAPSED_CLAIMS_LEVEL: u32 = 7;
-
-/// First level at which a call can wait for an approval, and a task can have files and require capabilities.
-pub const APPROVALS: u32 = 8;
-
-/// First level at which sessions and tasks have tool allowlists.
-pub const TOOLS: u32 = 8;
-
-/// First level at which runs can be shell commands.
-pub const COMMANDS: u32 = 8;
-/// First level with agents.
-pub const AGENTS: u32 = 8;
-
-/// First level with templates.
-pub const TEMPLATES: u32 = 9;
-
-/// First level at which nodes lock a project while they change it, and enforce its owners and the caps on budgets.
-pub const PROJECT_GUARDS: u32 = 10;
-
-/// First level at which agents reserve their workspaces and mark their tool calls, and at which the tasks of those
-/// calls share their agent's quota and lifetime.
-pub const AGENT_RESOURCES: u32 = 10;
-
-/// First level at which nodes hand runs over to less loaded nodes.
-pub const HANDOVERS: u32 = 10;
-
-/// First level with the session option `persist_tmp`, file requests for `/tmp`, and the options of `bash` runs.
-pub const COMMAND_OPTIONS: u32 = 10;
-
-/// First level with logins to other MCP servers.
-pub const SERVER_LOGINS: u32 = 10;
-
-/// First level at which sessions have labels, idle timeouts and idempotent creation, a reset counts as a use, and a run
-/// can require a session's id.
-pub const SESSION_IDENTITY: u32 = 10;
-
-/// First level with compute nodes.
-pub(crate) const COMPUTE_NODES: u32 = 10;
-
-/// First level at which an import pins its heaps and blobs.
-pub const IMPORT_PINS: u32 = 10;
-
-/// The level at which members apply the run options in an agent's settings.
-pub const AGENT_RUN_OPTIONS: u32 = 10;
-
-/// The level at which members read the images, interrupts and retained messages in an agent's events.
-pub const AGENT_INPUTS: u32 = 10;
-
-/// The level from which every node keeps a workspace's copies of ignored files out of diffs and applies.
-pub const PROJECT_ENVIRONMENTS: u32 = 10;
-
-/// First level at which heaps, tasks and agents record their contributors, who cannot decide approvals.
-pub const CONTRIBUTORS: u32 = 10;
-
-/// First level at which a task records that it was transferred to another owner.
-pub const TRANSFERRED_TASKS: u32 = 10;
-
-/// First level at which the events of the agents' webhook are replicated.
-pub const AGENT_NOTIFICATIONS: u32 = 10;
-
-/// First level at which histories are packed and trimmed, and at which one command can collect a chain of heaps.
-pub const HISTORY_PACKS: u32 = 10;
-
-/// First level at which a schedule can be paused and triggered.
-pub(crate) const SCHEDULE_CONTROL: u32 = 10;
-
-/// First level at which a schedule is recomputed when the time goes back.
-pub(super) const SCHEDULE_REWINDS: u32 = 11;
-
-/// First level at which a leader obeys the cluster-wide pause of tasks.
-pub(super) const TASK_PAUSE: u32 = 11;
-
-/// First level at which a request can declare tools that its client runs.
-pub const CLIENT_TOOLS: u32 = 10;
-
-/// First level at which a run with an idempotency key commits a marker before its first side effect.
-pub const RUN_MARKERS: u32 = 11;
-
-/// First level at which a commit's entry also records the commit's blobs.
-pub const COMMIT_BLOBS: u32 = 11;
-
-/// First level at which buffered signals count towards their owner's stored bytes.
-pub(super) const SIGNAL_CHARGES: u32 = 11;
-
-/// First level at which a full table still admits an owner who has few of its rows, and schedules obey the task limits.
-pub const OWNER_SHARES: u32 = 11;
-
-/// First level at which an owner can purge deleted data, and unreferenced blobs are counted per owner.
-pub const PURGES: u32 = 11;
-
-/// First level at which an operator can erase an owner, a session or a task.
-pub const ERASURES: u32 = 11;
-
-/// First level at which a run or a task can be Python.
-pub const PYTHON: u32 = 11;
-
-/// First level at which a node routes the answer to an MCP form to the node that showed it.
-pub const MCP_FORMS: u32 = 12;
-
-/// First level at which a session lists its unfinished durable programs, and they can hold it.
-pub const SESSION_HOLDS: u32 = 12;
-
-/// First level at which a trim frees file contents and the heaps of keys and finished tasks, also on a low disk.
-pub const COMPLETE_TRIMS: u32 = 12;
-
-/// First level at which an erasure records that the bucket retains old versions.
-pub const VERSIONED_BUCKETS: u32 = 12;
-
-/// First level at which a session records why it was not migrated.
-pub const MIGRATION_OBSTACLES: u32 = 12;
-
-/// First level at which nodes read compressed packs and records, and a history pack can replace the blobs of deltas.
-pub const COMPRESSED_PACKS: u32 = 12;
-
-/// First level at which an engine can be suspended.
-pub(super) const ENGINE_SUSPENSION: u32 = 11;
-
-/// Returns the levels at which a command records more than it does at its required level, highest first. The command
-/// carries the first one that all members support.
-pub(crate) fn preferred_levels(kind: &Kind, principal: &str, owner: &str) -> &'static [u32] {
+/// Returns the features with which a command records more than it does at its required level, newest first. The
+/// command carries the level of the first one that all members support.
+pub(crate) fn preferred_features(kind: &Kind, principal: &str, owner: &str) -> &'static [Feature] {
     match kind {
         Kind::HandOver(proto::HandOver {
             what: Some(proto::hand_over::What::TaskId(_)),
             ..
-        }) => &[TRANSFERRED_TASKS],
-        Kind::MoveSession(_) => &[SESSION_IDENTITY],
-        Kind::PutBlob(_) if !owner.is_empty() => &[PURGES],
+        }) => &[Feature::TransferredTasks],
+        Kind::MoveSession(_) => &[Feature::SessionIdentity],
+        Kind::PutBlob(_) if !owner.is_empty() => &[Feature::Purges],
         _ if principal.is_empty() => &[],
-        Kind::TellTask(_) => &[SIGNAL_CHARGES, CONTRIBUTORS],
-        Kind::CommitHeap(_) => &[CONTRIBUTORS],
-        Kind::CreateAgent(_) | Kind::MessageAgent(_) => &[OWNER_SHARES, CONTRIBUTORS],
+        Kind::TellTask(_) => &[Feature::SignalCharges, Feature::Contributors],
+        Kind::CommitHeap(_) => &[Feature::Contributors],
+        Kind::CreateAgent(_) | Kind::MessageAgent(_) => {
+            &[Feature::OwnerShares, Feature::Contributors]
+        }
         Kind::CreateTask(_)
         | Kind::TriggerSchedule(_)
         | Kind::AdvanceAgent(_)
-        | Kind::ReserveWorkspace(_) => &[OWNER_SHARES],
+        | Kind::ReserveWorkspace(_) => &[Feature::OwnerShares],
         _ => &[],
     }
 }

@@ -45,22 +45,8 @@ pub use self::command_policy::{Archiving, CommandPolicy, LowDisk};
 pub use self::engine_index::EngineIndex;
 pub use self::hash::{MalformedHash, StateHash};
 pub use self::history_events::InlineCommit;
-pub use self::level::ERASURES;
-pub use self::level::{
-    AGENT_INPUTS, AGENT_RUN_OPTIONS, APPROVALS, ATTEMPT_HISTORY_LEVEL, COMMAND_OPTIONS, COMMANDS,
-    EGRESS_LEVEL, HANDOVERS, IMPORT_PINS, LAPSED_CLAIMS_LEVEL, LEVEL, OWNERS, PACKS,
-    PREVIOUS_HEAPS_LEVEL, PROGRAMS, PROJECT_ENVIRONMENTS, PROJECT_GUARDS, SERVER_LOGINS, TOOLS,
-};
-pub use self::level::{
-    AGENT_NOTIFICATIONS, AGENT_RESOURCES, AGENTS, CLIENT_TOOLS, CONTRIBUTORS, TEMPLATES,
-    TRANSFERRED_TASKS,
-};
-pub(crate) use self::level::{ARCHITECTURES, COMPUTE_NODES, HEAP_RELEASE_LEVEL, preferred_levels};
-pub use self::level::{COMMIT_BLOBS, HISTORY_PACKS, RUN_MARKERS, SESSION_IDENTITY};
-pub use self::level::{
-    COMPLETE_TRIMS, COMPRESSED_PACKS, MCP_FORMS, MIGRATION_OBSTACLES, OWNER_SHARES, PURGES, PYTHON,
-    SESSION_HOLDS, VERSIONED_BUCKETS,
-};
+pub(crate) use self::level::preferred_features;
+pub use self::level::{Feature, LEVEL};
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;
 pub use self::reader::{

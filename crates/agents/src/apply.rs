@@ -6,7 +6,7 @@ use base::erased::{self, boxed};
 use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{AgentRecord, RecordApply};
-use cluster::state::PROJECT_GUARDS;
+use cluster::state::Feature;
 use common::caller::{Caller, Owner};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -145,7 +145,7 @@ impl Agents {
                 editor.apply(id, &workspace, applied).await?
             }
             Operation::Undo => {
-                if let Some(node) = self.state().member_below(PROJECT_GUARDS) {
+                if let Some(node) = self.state().member_below(Feature::ProjectGuards) {
                     return Err(ProposeError::OlderMember { node }.into());
                 }
                 let history = self.apply_history(&record).await?;
@@ -169,7 +169,7 @@ impl Agents {
         if let Some(manifest) = editor.unrecorded().await? {
             let parts = &self.0.parts;
             let state = parts.cluster.linearizable(caller.deadline()).await?;
-            if state.member_below(PROJECT_GUARDS).is_none() {
+            if state.member_below(Feature::ProjectGuards).is_none() {
                 let _references = parts.blobs.reference_guard();
                 let blob =
                     Box::pin(parts.blobs.put(manifest.history.clone(), caller.deadline())).await?;

@@ -5,7 +5,7 @@ use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CreateAgent, CreateTask, MessageAgent};
-use cluster::state::{AGENTS, CONTRIBUTORS, PROJECT_GUARDS};
+use cluster::state::Feature;
 use common::caller::{Caller, Owner};
 use runs::run::ExecutionRequest;
 use sessions::Point;
@@ -70,8 +70,8 @@ impl Agents {
             forked_from: None,
             template_heap: None,
             excluded: ExcludedPaths::default(),
-            streams_tool_input: self.state().all_members_support(PROJECT_GUARDS),
-            records_applies: self.state().member_below(PROJECT_GUARDS).is_none(),
+            streams_tool_input: self.state().all_members_support(Feature::ProjectGuards),
+            records_applies: self.state().member_below(Feature::ProjectGuards).is_none(),
             run_options,
             warnings: Vec::new(),
         };
@@ -240,7 +240,7 @@ impl Agents {
             summary: encode(&summary),
             history_blob: self.put_blob(caller, encode(&draft.history)).await?,
             contributors: senders(&draft.history)
-                .filter(|_| self.state().all_members_support(CONTRIBUTORS)),
+                .filter(|_| self.state().all_members_support(Feature::Contributors)),
             history_events: draft.history.len() as u64,
             message,
             idempotency_key: key.key,
@@ -349,7 +349,7 @@ impl Agents {
         }
         self.0.parts.executions.sessions()?;
         // Checked early, so that no project is copied in vain.
-        match self.state().member_below(AGENTS) {
+        match self.state().member_below(Feature::Agents) {
             Some(node) => Err(ProposeError::OlderMember { node }.into()),
             None => Ok(()),
         }

@@ -1,6 +1,6 @@
 //! Prepares a new agent's workspace and first event.
 
-use cluster::state::PROJECT_ENVIRONMENTS;
+use cluster::state::Feature;
 use common::caller::Caller;
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::now_ms;
@@ -84,7 +84,10 @@ impl Agents {
             Box::pin(self.require_engine_with_commands(caller, session)).await?;
         }
         // An older member would apply changes in the copies of ignored files to the project.
-        let may_copy_ignored = self.state().member_below(PROJECT_ENVIRONMENTS).is_none();
+        let may_copy_ignored = self
+            .state()
+            .member_below(Feature::ProjectEnvironments)
+            .is_none();
         let mut copy = Box::pin(self.0.projects.copy_into(
             caller,
             project,

@@ -1,6 +1,6 @@
 //! The operator's limits on agents: caps on budgets, and the readers of projects.
 
-use cluster::state::PROJECT_GUARDS;
+use cluster::state::Feature;
 use common::caller::Caller;
 use common::config::AgentsConfig;
 use models::Model;
@@ -86,7 +86,7 @@ impl Agents {
 
     /// Describes the protections of this node that an older member ignores.
     pub fn older_member_warning(&self) -> Option<String> {
-        let node = self.state().member_below(PROJECT_GUARDS)?;
+        let node = self.state().member_below(Feature::ProjectGuards)?;
         let config = &self.0.config;
         let mut ignored = Vec::new();
         if config.run.workspace.projects_directory().is_some() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use cluster::node::ProposeError;
-use cluster::state::AGENT_INPUTS;
+use cluster::state::Feature;
 use models::{Image, Message, Model};
 use worker_protocol::picture_type;
 
@@ -154,7 +154,7 @@ pub(super) fn omit_unseen(messages: &mut [Arc<Message>], text: &str) -> bool {
 impl Agents {
     /// Fails if a member would ignore a message's images or its interrupt.
     pub(super) fn require_input_support(&self) -> Result<(), Error> {
-        match self.state().member_below(AGENT_INPUTS) {
+        match self.state().member_below(Feature::AgentInputs) {
             Some(node) => Err(ProposeError::OlderMember { node }.into()),
             None => Ok(()),
         }
@@ -187,7 +187,11 @@ impl LoopHost {
         bytes: &[u8],
         model: &Model,
     ) -> Result<(Image, String), ImageError> {
-        if !self.agents.state().all_members_support(AGENT_INPUTS) {
+        if !self
+            .agents
+            .state()
+            .all_members_support(Feature::AgentInputs)
+        {
             return Err(ImageError::OlderMember);
         }
         if self.transcript.stored_image_bytes >= STORED_BASE64_BYTES_MAX {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cluster::state::AGENT_INPUTS;
+use cluster::state::Feature;
 use models::{Delta, Message, Model, ModelError, Reply, Request, StopReason};
 
 use super::events::StoredEvent;
@@ -115,7 +115,7 @@ impl LoopHost {
         let retained = self
             .agents
             .state()
-            .all_members_support(AGENT_INPUTS)
+            .all_members_support(Feature::AgentInputs)
             .then(|| prompt::retained_messages(&self.transcript.read_texts, retained_bytes));
         let text = prompt::plain_text(&messages);
         messages.push(user(prompt::SUMMARIZE.to_owned()));

@@ -11,7 +11,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::{
     AcknowledgeNotifications, AdvanceAgent, AgentNotification, AgentRecord, SetSetting,
 };
-use cluster::state::{AGENT_NOTIFICATIONS, NOTIFICATIONS_MAX, StoreError, Table};
+use cluster::state::{Feature, NOTIFICATIONS_MAX, StoreError, Table};
 use egress::Egress;
 use futures::future::BoxFuture;
 use tasks::webhook::{
@@ -68,7 +68,10 @@ impl Agents {
 
     /// Whether the checkpoint with this summary must append an event to the replicated queue.
     pub(super) fn queues_notification(&self, summary: &Summary) -> bool {
-        self.needs_event(summary) && self.state().all_members_support(AGENT_NOTIFICATIONS)
+        self.needs_event(summary)
+            && self
+                .state()
+                .all_members_support(Feature::AgentNotifications)
     }
 
     fn needs_event(&self, summary: &Summary) -> bool {

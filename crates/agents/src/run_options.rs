@@ -1,7 +1,7 @@
 //! The limits and allowlists of the code and commands that an agent runs.
 
 use cluster::node::ProposeError;
-use cluster::state::AGENT_RUN_OPTIONS;
+use cluster::state::Feature;
 use common::caller::Caller;
 use common::config::HostEntry;
 use runs::run::{Allowlists, ExecutionRequest, RunOptions};
@@ -25,7 +25,7 @@ impl Agents {
         let allowlists = Allowlists::of(options.allow_net.take(), options.allow_tools.take());
         // An older member would run the agent without these options.
         if !options.is_default()
-            && let Some(node) = self.state().member_below(AGENT_RUN_OPTIONS)
+            && let Some(node) = self.state().member_below(Feature::AgentRunOptions)
         {
             return Err(ProposeError::OlderMember { node }.into());
         }

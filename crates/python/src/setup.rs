@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use base::erased::{self, boxed};
 use cluster::node::Cluster;
 use cluster::proto::TemplateRecord;
-use cluster::state::PYTHON;
+use cluster::state::Feature;
 use common::config::NetConfig;
 use common::util::backoff::Backoff;
 use egress::Egress;
@@ -232,14 +232,14 @@ impl PythonSetup {
 /// Waits until every member supports Python, so that the build starts as soon as a rolling upgrade ends.
 async fn wait_for_upgrades(store: &TemplateStore) {
     let state = store.cluster.state();
-    let Some(node) = state.member_below(PYTHON) else {
+    let Some(node) = state.member_below(Feature::Python) else {
         return;
     };
     tracing::info!(
         member = node,
         "waiting for an upgrade before setting up Python"
     );
-    while state.member_below(PYTHON).is_some() {
+    while state.member_below(Feature::Python).is_some() {
         sleep(QUEUE_POLL_PERIOD).await;
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::state::PYTHON;
+use cluster::state::Feature;
 use common::caller::Owner;
 use common::error_code::{CallerError, ErrorCode};
 use worker_protocol::Language;
@@ -91,7 +91,7 @@ impl Sessions {
         let state = self.inner.cluster.state();
         let template = self.inner.python_template.borrow().clone();
         if template != PythonTemplate::Off
-            && let Some(node) = state.member_below(PYTHON)
+            && let Some(node) = state.member_below(Feature::Python)
         {
             return Err(cluster::node::ProposeError::OlderMember { node }.into());
         }

@@ -6,7 +6,7 @@ use base::erased::boxed;
 use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{MarkTemplateHeap, TemplateRecord};
-use cluster::state::TEMPLATES;
+use cluster::state::Feature;
 use common::caller::{Caller, Owner, Principal};
 use stored_data::internal_error::RecordKey;
 use stored_data::proposal::Proposal;
@@ -123,7 +123,7 @@ impl Sessions {
 
     /// Fails while a member of the cluster does not know templates.
     pub fn require_template_support(&self) -> Result<(), Error> {
-        match self.inner.cluster.state().member_below(TEMPLATES) {
+        match self.inner.cluster.state().member_below(Feature::Templates) {
             Some(node) => Err(ProposeError::OlderMember { node }.into()),
             None => Ok(()),
         }
@@ -277,7 +277,7 @@ impl Sessions {
 
 impl Inner {
     fn has_used_templates(&self) -> bool {
-        self.cluster.state().applied_level() >= TEMPLATES
+        self.cluster.state().applied_level() >= Feature::Templates.level()
     }
 
     /// Returns the nearest template heap in the history of `heap`, which may be `heap` itself.

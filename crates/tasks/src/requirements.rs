@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use cluster::proto::{CreateTask, TaskRecord, TaskState};
-use cluster::state::{APPROVALS, CAPABILITIES_MAX};
+use cluster::state::{CAPABILITIES_MAX, Feature};
 use runs::capability::{CLIENT_ACCESS, COMMANDS, PYTHON, SERVER_PREFIX};
 use runs::run::{ExecutionRequest, Language};
 
@@ -80,7 +80,7 @@ impl Inner {
             }
         }
         prefers.extend(unknown.iter().map(|it| format!("{SERVER_PREFIX}{it}")));
-        if !self.cluster.state().all_members_support(APPROVALS) {
+        if !self.cluster.state().all_members_support(Feature::Approvals) {
             prefers.clear();
         }
         (requires, prefers)
@@ -89,7 +89,7 @@ impl Inner {
     /// Refuses a task that this node's approval rules apply to, if it could run on a member that knows no approvals.
     /// Such a member also ignores capabilities when it leads.
     pub(super) fn require_approval_support(&self, request: &ExecutionRequest) -> Result<(), Error> {
-        match self.cluster.state().member_below(APPROVALS) {
+        match self.cluster.state().member_below(Feature::Approvals) {
             Some(node) if self.executions.may_need_approval(request) => {
                 Err(cluster::node::ProposeError::OlderMember { node }.into())
             }

@@ -9,7 +9,7 @@ use cluster::leader::Load;
 use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{FinishTask, TaskRecord, TaskState};
-use cluster::state::{ATTEMPT_HISTORY_LEVEL, PROGRAMS, REPLY_BYTES_MAX};
+use cluster::state::{Feature, REPLY_BYTES_MAX};
 use common::caller::{Caller, Owner, Principal};
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::now_ms;
@@ -333,8 +333,8 @@ async fn attempt(
         return Err(Box::new(not_run(task, error)));
     }
     let request = long.and_then(|long| record::request(task, long));
-    let may_take_steps =
-        inner.executions.has_sessions() && inner.cluster.state().all_members_support(PROGRAMS);
+    let may_take_steps = inner.executions.has_sessions()
+        && inner.cluster.state().all_members_support(Feature::Programs);
     let request = request.and_then(|request| record::as_program(task, request, may_take_steps));
     let mut request =
         request.map_err(|error| lost(task_failure(error.code(), &error.to_string()), false))?;
@@ -432,7 +432,7 @@ pub(super) async fn report_result(inner: &Inner, task: &TaskRecord, end: FinishT
         if !inner
             .cluster
             .state()
-            .all_members_support(ATTEMPT_HISTORY_LEVEL)
+            .all_members_support(Feature::AttemptHistory)
         {
             end.failure = None;
         }

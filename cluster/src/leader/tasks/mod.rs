@@ -25,10 +25,7 @@ use crate::proto::{
     AssignTask, CancelTask, FinishTask, FireTask, NodeRecord, TaskFailure, TaskRecord, TaskState,
 };
 use crate::schedule::Schedule;
-use crate::state::{
-    ATTEMPT_HISTORY_LEVEL, HEAP_RELEASE_LEVEL, NextTask, NodeIncarnation, SlotsByOwner,
-    StateReader, StoreError,
-};
+use crate::state::{Feature, NextTask, NodeIncarnation, SlotsByOwner, StateReader, StoreError};
 
 /// Maximum number of tasks of each kind (such as with or without a session) assigned before the state is read again.
 const ASSIGN_BATCH_MAX: usize = 256;
@@ -136,8 +133,8 @@ impl Assignments {
     fn new(state: &StateReader) -> Self {
         Self {
             // A member running an older version would halt on a command that uses these features.
-            forgets_heaps: state.all_members_support(HEAP_RELEASE_LEVEL),
-            tells_attempts: state.all_members_support(ATTEMPT_HISTORY_LEVEL),
+            forgets_heaps: state.all_members_support(Feature::HeapRelease),
+            tells_attempts: state.all_members_support(Feature::AttemptHistory),
             ..Self::default()
         }
     }

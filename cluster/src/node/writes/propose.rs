@@ -21,7 +21,7 @@ use crate::node::leadership::leader::{Leader, LeaderWatch};
 use crate::peers::Peers;
 use crate::proto::command::Kind;
 use crate::proto::{self};
-use crate::state::{CommandPolicy, OWNERS};
+use crate::state::{CommandPolicy, Feature};
 use crate::types::Raft;
 
 /// Maximum number of proposals that one node has in flight.
@@ -256,11 +256,11 @@ fn is_from_removed_node(reply: &proto::Reply) -> bool {
     refused.reason() == proto::Reason::StaleIncarnation && refused.actual == 0
 }
 
-/// The feature level that a command requires. A command with an owner requires at least `OWNERS`.
+/// The feature level that a command requires. A command with an owner requires at least `Feature::Owners`.
 pub(crate) fn level_for(kind: &Kind, writer: Writer<'_>) -> u32 {
     let level = CommandPolicy::of(kind).level;
     match writer.owner {
         "" => level,
-        _ => level.max(OWNERS),
+        _ => level.max(Feature::Owners.level()),
     }
 }

@@ -17,7 +17,7 @@ use super::{
     quorum, refuse, refuse_as, require,
 };
 use crate::proto::{self, BlobRecord, Reason};
-use crate::state::{PURGES, table};
+use crate::state::{Feature, table};
 
 /// Maximum number of nodes recorded as holders of one blob.
 const HOLDERS_MAX: usize = 64;
@@ -170,7 +170,7 @@ pub(super) fn delete_if_unreferenced<V: View>(
 
 /// Makes the command's owner responsible for the blob whenever it is unreferenced.
 fn attribute(context: &Context<'_>, record: &mut BlobRecord) {
-    if context.level >= PURGES {
+    if context.level >= Feature::Purges.level() {
         record.owner = Some(context.owner.to_owned());
     }
 }

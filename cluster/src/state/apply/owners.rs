@@ -13,7 +13,7 @@ use crate::proto::{
     self, BlobRecord, OwnerQuota, OwnerRecord, Reason, Refused, SessionRecord, TagRecord,
     TaskRecord, TaskState,
 };
-use crate::state::{TRANSFERRED_TASKS, table};
+use crate::state::{Feature, table};
 
 /// An amount of resources charged to an owner.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -279,7 +279,8 @@ fn task<V: View>(
     let record = TaskRecord {
         owner: to.to_owned(),
         session,
-        transferred: before.transferred || (context.level >= TRANSFERRED_TASKS && !to.is_empty()),
+        transferred: before.transferred
+            || (context.level >= Feature::TransferredTasks.level() && !to.is_empty()),
         ..before.clone()
     };
     super::task_rows::hand_over(rows, context, &before, &record)

@@ -34,7 +34,7 @@ use super::{
     limits, nodes, owners, refuse, refuse_as, require,
 };
 use crate::proto::{self, CommitRecord, EngineState, LeftBy, Reason, SessionRecord};
-use crate::state::{SESSION_IDENTITY, table};
+use crate::state::{Feature, table};
 
 /// How long after a claim a session cannot be taken from a live node, in ms. Without this, two nodes that cannot reach
 /// each other would keep taking the session from each other and never commit a run.
@@ -200,7 +200,7 @@ pub(super) fn move_to<V: View>(
     record.heap_id = command.heap_id;
     record.migration_obstacle.clear();
     // Otherwise, a session that returns to an old heap would look idle.
-    if context.level >= SESSION_IDENTITY {
+    if context.level >= Feature::SessionIdentity.level() {
         record.reset_ms = context.time_ms;
     }
     record.fence = context.index;

@@ -32,6 +32,7 @@ use super::callers::CallerKeys;
 use super::engine_index::EngineIndex;
 use super::hash::StateHash;
 use super::history_events::HistoryEvents;
+use super::level::Feature;
 use super::machine::blocking;
 use super::row_watchers::RowWatchers;
 use super::session_index::{SessionChanges, SessionIndex};
@@ -258,16 +259,21 @@ impl StateReader {
         self.0.nodes.borrow().values().cloned().collect()
     }
 
-    /// Returns whether all members support `level`, so that commands of that level may be proposed.
-    pub fn all_members_support(&self, level: u32) -> bool {
-        self.member_below(level).is_none()
+    /// Returns whether all members support a feature, so that its commands may be proposed.
+    pub fn all_members_support(&self, feature: Feature) -> bool {
+        self.member_below(feature).is_none()
+    }
+
+    /// Returns a member that keeps the cluster from using a feature.
+    pub fn member_below(&self, feature: Feature) -> Option<u64> {
+        self.member_below_level(feature.level())
     }
 
     /// Returns a member that keeps the cluster from using commands of a level.
     ///
     /// The cluster's level never drops below the highest one applied. A node that is registered but has never been up
     /// has reported no level and does not count; the leader records the level of an older node before adding it.
-    pub fn member_below(&self, level: u32) -> Option<u64> {
+    pub(crate) fn member_below_level(&self, level: u32) -> Option<u64> {
         if level <= self.applied_level() {
             return None;
         }

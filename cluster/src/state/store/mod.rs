@@ -150,7 +150,7 @@ impl Store {
             return Err(lost);
         }
         let (directory, base, header) = Directory::open(&directory)?;
-        require_level(&base, level)?;
+        require_feature(&base, level)?;
         let replacement = if meets_log(header.last_applied) {
             None
         } else {
@@ -371,7 +371,7 @@ impl Store {
         let pause = Pause::begin(self)?;
         let (number, base) = self.next_base()?;
         let header = fill(&base, meta, snapshot)?;
-        require_level(&base, self.level)?;
+        require_feature(&base, self.level)?;
         self.activate(number, &base)?;
         self.disk_bytes.store(base.bytes()?, Ordering::Relaxed);
         let old = {
@@ -426,7 +426,7 @@ impl Store {
     }
 }
 
-fn require_level(base: &Base, known: u32) -> Result<(), StoreError> {
+fn require_feature(base: &Base, known: u32) -> Result<(), StoreError> {
     let found = apply::level_of(base.get(&table::level())?)?;
     match found <= known {
         true => Ok(()),

@@ -2,7 +2,7 @@
 
 use cluster::command::Command;
 use cluster::proto::{self, command::Kind};
-use cluster::state::{COMMIT_BLOBS, COMPRESSED_PACKS, CommandPolicy};
+use cluster::state::{CommandPolicy, Feature};
 use cluster::types::{Entry, EntryPayload};
 use prost::Message as _;
 
@@ -36,7 +36,7 @@ async fn commit_and_blob_are_recorded_together() {
             ..branch(1, parent)
         };
         let command = proto::Command {
-            level: COMMIT_BLOBS,
+            level: Feature::CommitBlobs.level(),
             kind: Some(Kind::CommitHeap(commit)),
             ..proto::Command::default()
         };
@@ -54,7 +54,10 @@ async fn commit_and_blob_are_recorded_together() {
 
 #[test]
 fn a_compressed_blob_raises_the_level_of_its_commit() {
-    for (is_compressed_pack, level) in [(false, COMMIT_BLOBS), (true, COMPRESSED_PACKS)] {
+    for (is_compressed_pack, level) in [
+        (false, Feature::CommitBlobs.level()),
+        (true, Feature::CompressedPacks.level()),
+    ] {
         let commit = proto::CommitHeap {
             blobs: vec![proto::PutBlob {
                 is_compressed_pack,

@@ -1,7 +1,7 @@
 //! Tests of the commands that purge heaps and discard blobs, and of the count of an owner's garbage.
 
 use cluster::proto::{self, command::Kind};
-use cluster::state::{OWNERS, PURGES};
+use cluster::state::Feature;
 use prost::Message as _;
 
 use super::commands::{branch, hash, id};
@@ -48,22 +48,82 @@ async fn only_unneeded_data_is_deleted() {
     };
     // Each row has the owner's charged bytes and garbage bytes after the command.
     let steps = [
-        ("an older level", OWNERS, put(), [0, 0]),
-        ("a new blob", PURGES, put(), [0, 7]),
-        ("the same blob", PURGES, put(), [0, 7]),
-        ("a commit", OWNERS, Kind::CommitHeap(branch(1, 0)), [14, 0]),
-        ("a referenced blob", PURGES, discard(TIME_MS), [14, 0]),
-        ("a child", OWNERS, Kind::CommitHeap(branch(2, 1)), [28, 0]),
-        ("a referenced heap", PURGES, purge(&[1]), [28, 0]),
-        ("an import", PURGES, pin(false, false), [28, 0]),
-        ("a pinned heap", PURGES, purge(&[2, 1]), [28, 0]),
-        ("the import's end", PURGES, pin(false, true), [28, 0]),
-        ("a chain", PURGES, purge(&[2, 2, 1]), [0, 7]),
-        ("a changed blob", PURGES, discard(TIME_MS - 1), [0, 7]),
-        ("a backup", PURGES, pin(true, false), [0, 7]),
-        ("a pinned blob", PURGES, discard(TIME_MS), [0, 7]),
-        ("the backup's end", PURGES, pin(true, true), [0, 7]),
-        ("garbage", PURGES, discard(TIME_MS), [0, 0]),
+        ("an older level", Feature::Owners.level(), put(), [0, 0]),
+        ("a new blob", Feature::Purges.level(), put(), [0, 7]),
+        ("the same blob", Feature::Purges.level(), put(), [0, 7]),
+        (
+            "a commit",
+            Feature::Owners.level(),
+            Kind::CommitHeap(branch(1, 0)),
+            [14, 0],
+        ),
+        (
+            "a referenced blob",
+            Feature::Purges.level(),
+            discard(TIME_MS),
+            [14, 0],
+        ),
+        (
+            "a child",
+            Feature::Owners.level(),
+            Kind::CommitHeap(branch(2, 1)),
+            [28, 0],
+        ),
+        (
+            "a referenced heap",
+            Feature::Purges.level(),
+            purge(&[1]),
+            [28, 0],
+        ),
+        (
+            "an import",
+            Feature::Purges.level(),
+            pin(false, false),
+            [28, 0],
+        ),
+        (
+            "a pinned heap",
+            Feature::Purges.level(),
+            purge(&[2, 1]),
+            [28, 0],
+        ),
+        (
+            "the import's end",
+            Feature::Purges.level(),
+            pin(false, true),
+            [28, 0],
+        ),
+        (
+            "a chain",
+            Feature::Purges.level(),
+            purge(&[2, 2, 1]),
+            [0, 7],
+        ),
+        (
+            "a changed blob",
+            Feature::Purges.level(),
+            discard(TIME_MS - 1),
+            [0, 7],
+        ),
+        (
+            "a backup",
+            Feature::Purges.level(),
+            pin(true, false),
+            [0, 7],
+        ),
+        (
+            "a pinned blob",
+            Feature::Purges.level(),
+            discard(TIME_MS),
+            [0, 7],
+        ),
+        (
+            "the backup's end",
+            Feature::Purges.level(),
+            pin(true, true),
+            [0, 7],
+        ),
+        ("garbage", Feature::Purges.level(), discard(TIME_MS), [0, 0]),
     ];
     for (case, level, kind, expected) in steps {
         let command = proto::Command {

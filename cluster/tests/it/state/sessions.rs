@@ -1,7 +1,7 @@
 //! Tests the options and the idempotency key of `CreateSession`, and the record of a failed migration.
 
 use cluster::proto::{self, command::Kind};
-use cluster::state::{CommandPolicy, SESSION_IDENTITY};
+use cluster::state::{CommandPolicy, Feature};
 use prost::Message as _;
 
 use super::commands::{create_session, id};
@@ -25,7 +25,9 @@ fn with_options(session: u64) -> proto::CreateSession {
 async fn apply(state: &mut StateHarness, kind: Kind, after_ms: u64) {
     let command = proto::Command {
         time_ms: START_MS + after_ms,
-        level: SESSION_IDENTITY.max(CommandPolicy::of(&kind).level),
+        level: Feature::SessionIdentity
+            .level()
+            .max(CommandPolicy::of(&kind).level),
         kind: Some(kind),
         ..proto::Command::default()
     };

@@ -8,7 +8,7 @@ use cluster::node::{Cluster, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{PutServerLogin, Reason, ServerLoginRecord};
-use cluster::state::SERVER_LOGINS;
+use cluster::state::Feature;
 use common::util::clock::now_ms;
 use tokio_util::sync::CancellationToken;
 
@@ -37,7 +37,7 @@ impl LoginStore {
             .cluster
             .linearizable(Instant::now() + CLUSTER_TIMEOUT)
             .await?;
-        if let Some(node) = state.member_below(SERVER_LOGINS) {
+        if let Some(node) = state.member_below(Feature::ServerLogins) {
             return Err(ProposeError::OlderMember { node }.into());
         }
         let is_single = self.cluster.status().members.len() <= 1;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use base::erased::boxed;
 use cluster::proto::AnswerForm;
 use cluster::proto::forward_request::Call;
-use cluster::state::MCP_FORMS;
+use cluster::state::Feature;
 use tokio::sync::oneshot;
 
 use super::{CallOwner, ClientCalls, Locator, lock};
@@ -45,7 +45,7 @@ impl ClientCalls {
             .inner
             .cluster
             .as_ref()
-            .is_some_and(|cluster| !cluster.state().all_members_support(MCP_FORMS))
+            .is_some_and(|cluster| !cluster.state().all_members_support(Feature::McpForms))
         {
             return None;
         }

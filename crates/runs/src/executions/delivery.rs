@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use cluster::node::DiskLevel;
-use cluster::state::RUN_MARKERS;
+use cluster::state::Feature;
 use common::error_code::{CallerError as _, ErrorCode};
 use sessions::{SessionOwner, Target};
 
@@ -79,7 +79,10 @@ impl Executions {
 
         routing.requires_marker |= request.idempotency_key.is_some()
             && !request.is_agent_call
-            && self.cluster.state().all_members_support(RUN_MARKERS);
+            && self
+                .cluster
+                .state()
+                .all_members_support(Feature::RunMarkers);
         let deadline = Instant::now() + ROUTING_MAX;
         let delivery = Delivery::new(self, &request, &target, wait, origin, deadline);
         let broke_off = match Box::pin(delivery.run(&mut routing)).await {

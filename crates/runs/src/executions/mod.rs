@@ -29,7 +29,7 @@ use std::time::{Duration, Instant};
 
 use base::erased::boxed;
 use cluster::node::Cluster;
-use cluster::state::OWNERS;
+use cluster::state::Feature;
 use common::caller::{Caller, Owner, Scope};
 pub use common::forwarding::{CODE, ERRNO, EXACT_CODE, MESSAGE_BYTES_MAX};
 use futures::stream::BoxStream;
@@ -136,7 +136,7 @@ impl Executions {
     /// Returns whether a node's version supports owners.
     fn supports_owners(&self, node: u64) -> bool {
         let node = self.cluster.state().known_node(node);
-        node.is_some_and(|node| node.level >= OWNERS)
+        node.is_some_and(|node| node.level >= Feature::Owners.level())
     }
 
     /// Returns an execution when it ends or when `wait` elapses, whichever comes first. A superseded execution stands

@@ -170,7 +170,7 @@ impl Executions {
         wait: Option<Duration>,
     ) -> Result<Option<Execution>, Error> {
         let state = self.cluster.state();
-        if self.runs.is_stopping() || !state.all_members_support(cluster::state::PYTHON) {
+        if self.runs.is_stopping() || !state.all_members_support(cluster::state::Feature::Python) {
             return Ok(None);
         }
         let mut refusal = None;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::state::RUN_MARKERS;
+use cluster::state::Feature;
 use common::caller::Caller;
 use sessions::{Scope, SessionId, Target};
 
@@ -37,7 +37,7 @@ impl Executions {
         scope: Option<Scope>,
         wait: Option<Duration>,
     ) -> Result<Option<Execution>, Error> {
-        if self.cluster.state().applied_level() < RUN_MARKERS {
+        if self.cluster.state().applied_level() < Feature::RunMarkers.level() {
             return Ok(None);
         }
         let Some(key) = Key::of(request, scope).filter(|key| !self.runs.has_key(key)) else {

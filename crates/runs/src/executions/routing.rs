@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use base::erased::boxed;
 use cluster::architecture::Architecture;
 use cluster::node::ProposeError;
-use cluster::state::APPROVALS;
+use cluster::state::Feature;
 use common::error_code::{CallerError as _, ErrorCode};
 use egress::StoredJournal;
 use futures::future::BoxFuture;
@@ -279,7 +279,7 @@ impl Executions {
                 .cluster
                 .state()
                 .known_node(node)
-                .is_some_and(|record| record.level < APPROVALS)
+                .is_some_and(|record| record.level < Feature::Approvals.level())
         {
             let error = sessions::Error::from(ProposeError::OlderMember { node });
             return Some(Err(error.into()));

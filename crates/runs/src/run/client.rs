@@ -1,6 +1,6 @@
 //! An execution as the client that started it sees it: its output, and its calls to the client's tools.
 
-use cluster::state::CLIENT_TOOLS;
+use cluster::state::Feature;
 use common::caller::Caller;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt as _, StreamExt as _};
@@ -100,7 +100,7 @@ impl Runs {
         if request.task.is_some() || request.replay_journal.is_some() {
             return Ok(());
         }
-        self.inner.require_level(CLIENT_TOOLS)?;
+        self.inner.require_feature(Feature::ClientTools)?;
         for capability in self.capabilities() {
             if let Some(tool) = capability
                 .strip_prefix(SERVER_PREFIX)

@@ -10,7 +10,7 @@ use base::names::Writer;
 use cluster::node::{Cluster, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::{MarkRun, Reason, RunMarker};
-use cluster::state::{KEY_TTL_MS, RUN_MARKERS};
+use cluster::state::{Feature, KEY_TTL_MS};
 use egress::{BeforeCalls, CallRecord, Failure, FailureCode};
 use futures::FutureExt as _;
 use sessions::phases::{Phase, PhaseTimer};
@@ -162,8 +162,11 @@ impl MarkerWriter {
         call: CallRecord,
         cancel: CancellationToken,
     ) -> Result<(), Failure> {
-        let is_supported =
-            self.is_required || self.cluster.state().all_members_support(RUN_MARKERS);
+        let is_supported = self.is_required
+            || self
+                .cluster
+                .state()
+                .all_members_support(Feature::RunMarkers);
         if !is_supported && self.outcome.get().is_none() {
             return Ok(());
         }

@@ -71,7 +71,7 @@ impl Inner {
     /// the request is otherwise valid.
     pub(super) fn python_limits(&self, request: &ExecutionRequest) -> Result<Limits, Error> {
         // An older member can decode neither the forwarded request nor the task.
-        self.require_level(cluster::state::PYTHON)?;
+        self.require_feature(cluster::state::Feature::Python)?;
         let mut limits = Limits::resolve_python(&self.config, &request.options.limits)?;
         if is_template_build(request) {
             limits.run.timeout = limits.run.timeout.max(SETUP_TIMEOUT);

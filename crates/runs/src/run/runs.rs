@@ -259,7 +259,8 @@ impl Runs {
         self.check_client_tools(request)?;
         let uses_tmp = request.files.as_ref().is_some_and(|files| files.uses_tmp());
         if uses_tmp || request.script.is_some() {
-            self.inner.require_level(cluster::state::COMMAND_OPTIONS)?;
+            self.inner
+                .require_feature(cluster::state::Feature::CommandOptions)?;
         }
         match request.language {
             Language::Bash => self.inner.script_limits(request),

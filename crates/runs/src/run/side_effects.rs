@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cluster::proto::TaskCallsOut;
 use cluster::proto::command::Kind;
-use cluster::state::EGRESS_LEVEL;
+use cluster::state::Feature;
 use common::caller::Caller;
 use egress::{BeforeCalls, Failure, FailureCode, TaskLease};
 use futures::FutureExt as _;
@@ -38,7 +38,7 @@ impl Inner {
         let recorded = async move {
             // A 0.1.0 member would stop at the command. Check when the call is made: the upgrade may have finished
             // since the task began.
-            if !cluster.state().all_members_support(EGRESS_LEVEL) {
+            if !cluster.state().all_members_support(Feature::Egress) {
                 return Ok(());
             }
             let caller = Caller::anonymous_admin();

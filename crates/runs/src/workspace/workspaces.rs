@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use base::erased::spawn_blocking;
 use bytes::Bytes;
 use cluster::node::{Cluster, DiskLevel, ProposeError};
-use cluster::state::PACKS;
+use cluster::state::Feature;
 use common::caller::Owner;
 use common::config::WorkspaceConfig;
 use futures::stream::{self, BoxStream};
@@ -131,7 +131,7 @@ impl Workspaces {
     /// Fails if a member is too old, or when running standalone.
     pub(crate) fn require_packs(&self) -> Result<(), sessions::Error> {
         let (cluster, _) = self.0.node.as_ref().ok_or(sessions::Error::Off)?;
-        match cluster.state().member_below(PACKS) {
+        match cluster.state().member_below(Feature::Packs) {
             Some(node) => Err(ProposeError::OlderMember { node }.into()),
             None => Ok(()),
         }

@@ -214,7 +214,7 @@ impl DutyRunner {
             .archive
             .as_ref()
             .is_some_and(ArchiveEraser::is_bucket_versioned)
-            && state.all_members_support(cluster::state::VERSIONED_BUCKETS);
+            && state.all_members_support(cluster::state::Feature::VersionedBuckets);
         for erasure in &erasures {
             let command = duty.confirmation(erasure, node, bucket_is_versioned);
             Proposal::internal(&self.cluster, command, Instant::now() + REQUEST_TIMEOUT)

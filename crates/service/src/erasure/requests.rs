@@ -8,7 +8,7 @@ use cluster::proto::reply::Outcome;
 use cluster::proto::{
     BeginErasure, EraseRequest, ErasureKind, ErasureRecord, ErasureStatus, ErasureTarget,
 };
-use cluster::state::ERASURES;
+use cluster::state::Feature;
 use common::caller::{Caller, Owner};
 use stored_data::proposal::Proposal;
 use tasks::TaskId;
@@ -38,7 +38,7 @@ impl Erasures {
         request: &EraseRequest,
     ) -> Result<ErasureStatus, Error> {
         let state = self.cluster.linearizable(caller.deadline()).await?;
-        if let Some(id) = state.member_below(ERASURES) {
+        if let Some(id) = state.member_below(Feature::Erasures) {
             let name = state
                 .known_node(id)
                 .map_or_else(|| id.to_string(), |node| node.name);

@@ -21,7 +21,7 @@ use base::names::Name;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::{RecordMigrationObstacle, SessionRecord};
-use cluster::state::{MIGRATION_OBSTACLES, PAGE_ROWS_MAX};
+use cluster::state::{Feature, PAGE_ROWS_MAX};
 use common::caller::{Caller, Identity, Owner, Role};
 use common::util::hex;
 use runs::executions::Executions;
@@ -184,7 +184,7 @@ impl Migrator {
             || !self
                 .cluster
                 .state()
-                .all_members_support(MIGRATION_OBSTACLES)
+                .all_members_support(Feature::MigrationObstacles)
         {
             return;
         }

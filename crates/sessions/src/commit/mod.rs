@@ -18,10 +18,7 @@ use cluster::node::{Phase, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CommitHeap, CommitRecord, Contributors, FinishTask, PutBlob, Reason};
-use cluster::state::{
-    ATTEMPT_HISTORY_LEVEL, CODE_BYTES_MAX, COMMIT_BLOBS, DELTA_BYTES_MAX, LowDisk, PURGES,
-    REPLY_BYTES_MAX,
-};
+use cluster::state::{CODE_BYTES_MAX, DELTA_BYTES_MAX, Feature, LowDisk, REPLY_BYTES_MAX};
 use common::caller::Owner;
 use storage::BlobId;
 use stored_data::blobs::PackEncoding;
@@ -200,7 +197,10 @@ impl Inner {
         deadline: Instant,
     ) -> Result<Vec<u8>, Error> {
         // A refused commit records nothing, so its blobs would not count as their owner's garbage.
-        if self.cluster.state().all_members_support(COMMIT_BLOBS)
+        if self
+            .cluster
+            .state()
+            .all_members_support(Feature::CommitBlobs)
             && self.blobs.quota_bytes(owner).is_none()
         {
             let stored = self.blobs.store(id, bytes, LowDisk::Refuse, deadline).await;
@@ -246,7 +246,7 @@ impl Inner {
                 failure: reply.end_of_task.failure.filter(|_| {
                     self.cluster
                         .state()
-                        .all_members_support(ATTEMPT_HISTORY_LEVEL)
+                        .all_members_support(Feature::AttemptHistory)
                 }),
                 report_blob: if fits {
                     Vec::new()
@@ -273,7 +273,7 @@ impl Inner {
         };
         let is_dependent = pending.claim.is_none()
             && (pending.is_copy || step.is_some() || finish_task.is_some())
-            && self.cluster.state().all_members_support(PURGES);
+            && self.cluster.state().all_members_support(Feature::Purges);
         let (key, digest) = pending.key.cloned().unzip();
         let command = CommitHeap {
             session_id: pending

@@ -7,7 +7,7 @@ use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CreateSession, HostList, SessionRecord};
-use cluster::state::{COMMAND_OPTIONS, SESSION_IDENTITY, are_labels};
+use cluster::state::{Feature, are_labels};
 use common::caller::Caller;
 use stored_data::internal_error::BrokenInvariant;
 
@@ -79,7 +79,7 @@ impl Sessions {
         self.inner
             .cluster
             .state()
-            .member_below(COMMAND_OPTIONS)
+            .member_below(Feature::CommandOptions)
             .is_none()
     }
 
@@ -169,7 +169,7 @@ impl Sessions {
             .inner
             .cluster
             .state()
-            .member_below(SESSION_IDENTITY)
+            .member_below(Feature::SessionIdentity)
             .is_none();
         let key = options.key.filter(|_| stores_keys).unwrap_or_default();
         let name = caller.name(name);

@@ -7,7 +7,7 @@ use cluster::node::ProposeError;
 use cluster::proto::PurgeHeaps;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
-use cluster::state::{PURGED_MAX, PURGES, PurgeScope};
+use cluster::state::{Feature, PURGED_MAX, PurgeScope};
 use common::caller::Caller;
 use stored_data::proposal::Proposal;
 
@@ -56,7 +56,7 @@ impl Sessions {
             reason: "another purge is in progress".into(),
         })?;
         let state = self.inner.cluster.linearizable(caller.deadline()).await?;
-        if let Some(node) = state.member_below(PURGES) {
+        if let Some(node) = state.member_below(Feature::Purges) {
             return Err(ProposeError::OlderMember { node }.into());
         }
         let scope = PurgeScope {

@@ -2,7 +2,7 @@
 
 use base::names::Name;
 use cluster::proto::LeftBy;
-use cluster::state::PREVIOUS_HEAPS_LEVEL;
+use cluster::state::Feature;
 use common::caller::Caller;
 use stored_data::internal_error::RecordKey;
 
@@ -78,6 +78,6 @@ impl Sessions {
         self.inner
             .cluster
             .state()
-            .all_members_support(PREVIOUS_HEAPS_LEVEL)
+            .all_members_support(Feature::PreviousHeaps)
     }
 }

@@ -1,7 +1,7 @@
 //! Creates the lock for a run in a session, in a heap or in private state.
 
 use base::names::Name;
-use cluster::state::AGENT_RESOURCES;
+use cluster::state::Feature;
 use common::caller::Owner;
 use sha2::{Digest as _, Sha256};
 
@@ -65,7 +65,7 @@ impl Sessions {
                 .inner
                 .cluster
                 .state()
-                .all_members_support(AGENT_RESOURCES)
+                .all_members_support(Feature::AgentResources)
             && let Some(record) = self.inner.find(name).await?
             && !record.agent.is_empty()
             && key.starts_with(&record.agent)

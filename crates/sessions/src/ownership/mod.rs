@@ -18,7 +18,7 @@ use cluster::proto::forward_client::ForwardClient;
 use cluster::proto::forward_request::Call;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{ClaimSession, ForwardRequest, IsWarm, Reason, SessionRecord};
-use cluster::state::LAPSED_CLAIMS_LEVEL;
+use cluster::state::Feature;
 use stored_data::engines;
 use stored_data::internal_error::{BrokenInvariant, RecordKey};
 use stored_data::proposal::Proposal;
@@ -165,7 +165,7 @@ impl Inner {
         let has_lapsed = self
             .cluster
             .state()
-            .all_members_support(LAPSED_CLAIMS_LEVEL)
+            .all_members_support(Feature::LapsedClaims)
             && peers
                 .is_port_closed(record.owner_node, PORT_PROBE_TIMEOUT)
                 .await

@@ -16,7 +16,7 @@ use cluster::proto::session_file_record::Record;
 use cluster::proto::{
     Contributors, FinishTask, SessionFileEngine, SessionFileHeader, SessionFileRestrictions,
 };
-use cluster::state::CONTRIBUTORS;
+use cluster::state::Feature;
 use common::caller::Caller;
 use common::util::record_file::FileError;
 use futures::stream::BoxStream;
@@ -196,10 +196,8 @@ impl Sessions {
                     ImportPart::Engine(id, engine) => self.import_engine(id, *engine).await?,
                     ImportPart::Pack(id, pack) => {
                         if stored_data::blobs::Pack::is_compressed(&pack)
-                            && let Some(node) = inner
-                                .cluster
-                                .state()
-                                .member_below(cluster::state::COMPRESSED_PACKS)
+                            && let Some(node) =
+                                inner.cluster.state().member_below(Feature::CompressedPacks)
                         {
                             return Err(cluster::node::ProposeError::OlderMember { node }.into());
                         }
@@ -298,7 +296,11 @@ impl Sessions {
         let mut contributors = Contributors::of(&caller.principal);
         contributors.include(commit.contributors.as_ref());
         let is_recorded = !contributors.is_empty()
-            && self.inner.cluster.state().all_members_support(CONTRIBUTORS);
+            && self
+                .inner
+                .cluster
+                .state()
+                .all_members_support(Feature::Contributors);
         let pending = PendingCommit {
             engine,
             claim: None,

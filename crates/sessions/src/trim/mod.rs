@@ -14,7 +14,7 @@ use base::erased::boxed;
 use base::names::Name;
 use cluster::proto::command::Kind;
 use cluster::proto::{KeyedResponse, SessionRecord, TrimHistory};
-use cluster::state::{HISTORY_PACKS, PACKS_MAX};
+use cluster::state::{Feature, PACKS_MAX};
 use common::config::HistoryConfig;
 use common::util::clock::now_ms;
 use storage::BlobId;
@@ -46,7 +46,10 @@ pub(super) async fn run(
             return;
         };
         if inner.cluster.leads()
-            && inner.cluster.state().all_members_support(HISTORY_PACKS)
+            && inner
+                .cluster
+                .state()
+                .all_members_support(Feature::HistoryPacks)
             && let Err(error) = (Sessions { inner })
                 .trim_all(config, backdated_ms, limits)
                 .await

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 
 use base::names::Name;
 use cluster::proto::{CommitRecord, SessionRecord, TaskRecord, TaskState};
-use cluster::state::{COMPLETE_TRIMS, PAGE_ROWS_MAX, StateReader};
+use cluster::state::{Feature, PAGE_ROWS_MAX, StateReader};
 use common::config::HistoryConfig;
 
 use super::ancestors::Ancestors;
@@ -66,7 +66,7 @@ impl<'a> Survey<'a> {
             candidates: Vec::new(),
             junctions: HashMap::new(),
             keyed: Vec::new(),
-            can_detach: state.all_members_support(COMPLETE_TRIMS),
+            can_detach: state.all_members_support(Feature::CompleteTrims),
             finished_tasks: HashMap::new(),
         };
         let limit = Window {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cluster::archive::SnapshotSummary;
 use cluster::proto::backup_record::Record;
 use cluster::proto::{BackupBlob, BackupEnd, BackupHeader, BackupLosses, BackupRecord};
-use cluster::state::HISTORY_PACKS;
+use cluster::state::Feature;
 use common::util::clock::now_ms;
 use common::util::record_file::Encoder;
 use storage::BlobId;
@@ -188,7 +188,9 @@ async fn losses(
 /// without a leader too, and must not raise the feature level. Without the pin, it fails if one of its blobs is deleted.
 async fn renew(backups: &Backups, pin: &mut CollectionPin) {
     let cluster = &backups.cluster;
-    if cluster.leader().is_some() && cluster.state().applied_level() >= HISTORY_PACKS {
+    if cluster.leader().is_some()
+        && cluster.state().applied_level() >= Feature::HistoryPacks.level()
+    {
         let renewed = tokio::time::timeout(PIN_TIMEOUT, pin.renew_if_due()).await;
         if !matches!(renewed, Ok(Ok(()))) {
             tracing::warn!(?renewed, "cannot pause garbage collection for a backup");

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cluster::node::Cluster;
-use cluster::state::COMPRESSED_PACKS;
+use cluster::state::Feature;
 use fastcdc::v2020::FastCDC;
 use storage::BlobId;
 
@@ -31,7 +31,11 @@ pub enum PackEncoding {
 impl PackEncoding {
     /// The best encoding that all members can read. A standalone process stores nothing.
     pub fn of(cluster: Option<&Cluster>) -> Self {
-        if cluster.is_some_and(|cluster| cluster.state().all_members_support(COMPRESSED_PACKS)) {
+        if cluster.is_some_and(|cluster| {
+            cluster
+                .state()
+                .all_members_support(Feature::CompressedPacks)
+        }) {
             Self::Compressed
         } else {
             Self::Plain

@@ -6,7 +6,7 @@ use base::erased;
 use cluster::node::{Cluster, ProposeError};
 use cluster::proto::PinImport;
 use cluster::proto::command::Kind;
-use cluster::state::IMPORT_PINS;
+use cluster::state::Feature;
 
 use crate::proposal::Proposal;
 
@@ -73,7 +73,12 @@ impl CollectionPin {
     }
 
     async fn write(&mut self) -> Result<(), PinError> {
-        if self.cluster.state().member_below(IMPORT_PINS).is_some() {
+        if self
+            .cluster
+            .state()
+            .member_below(Feature::ImportPins)
+            .is_some()
+        {
             return Ok(());
         }
         self.renewed = Some(Instant::now());

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use base::erased;
 use cluster::node::{Cluster, DiskLevel};
-use cluster::state::{HISTORY_PACKS, InlineCommit};
+use cluster::state::{Feature, InlineCommit};
 use common::config::HistoryConfig;
 use futures::{StreamExt as _, stream};
 use prometheus::{IntCounter, Registry};
@@ -72,7 +72,7 @@ async fn run(writer: PackWriter, config: HistoryConfig) {
     let mut progress = None;
     loop {
         let mut delay = IDLE_DELAY;
-        if !cluster.leads() || !cluster.state().all_members_support(HISTORY_PACKS) {
+        if !cluster.leads() || !cluster.state().all_members_support(Feature::HistoryPacks) {
             progress = None;
         } else if cluster.disk_level() == DiskLevel::Roomy {
             let progress = progress.get_or_insert_with(|| Progress::new(cluster, config));

@@ -15,7 +15,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{ApprovalDecision, DecideApproval, Reason, TaskRecord};
 use cluster::state::{
-    APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, APPROVALS, CONTRIBUTORS, PAGE_ROWS_MAX,
+    APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, Feature, PAGE_ROWS_MAX,
 };
 use common::audit::AuditNote;
 use common::caller::{Caller, Owner, Principal, Role};
@@ -75,7 +75,10 @@ impl Approvals {
         let (config, inner) = (&self.config, &self.tasks.inner);
         (!config.tools.approve.is_empty() || config.net.rules.iter().any(|it| it.approve))
             && inner.executions.has_sessions()
-            && inner.cluster.state().all_members_support(APPROVALS)
+            && inner
+                .cluster
+                .state()
+                .all_members_support(Feature::Approvals)
     }
 
     /// Checks that the caller may decide the approvals of a task that `author` started. On the channel
@@ -242,7 +245,7 @@ impl Approvals {
             }
             let command = Kind::DecideApproval(DecideApproval {
                 excludes_contributors: excludes_contributors
-                    && state.all_members_support(CONTRIBUTORS),
+                    && state.all_members_support(Feature::Contributors),
                 ..command(&approval, &decision)?
             });
             let committed = Proposal::new(cluster, command, caller.writer(), deadline)

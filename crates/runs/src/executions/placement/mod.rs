@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use base::erased;
 use cluster::node::{Cluster, DiskLevel};
 use cluster::proto::{RunCapacity, RunOffer};
-use cluster::state::{HANDOVERS, RUN_MARKERS};
+use cluster::state::Feature;
 use common::caller::Owner;
 use common::config::Config;
 
@@ -86,7 +86,7 @@ impl Placement {
     fn is_available(&self) -> bool {
         self.ready.get() == NodeState::Ok
             && self.cluster.disk_level() == DiskLevel::Roomy
-            && self.cluster.state().all_members_support(HANDOVERS)
+            && self.cluster.state().all_members_support(Feature::Handovers)
     }
 
     fn sample(&self, node: u64) {
@@ -174,7 +174,10 @@ impl Placement {
                     return Some(Destination {
                         node,
                         incarnation,
-                        commits_markers: self.cluster.state().all_members_support(RUN_MARKERS),
+                        commits_markers: self
+                            .cluster
+                            .state()
+                            .all_members_support(Feature::RunMarkers),
                     });
                 }
                 Pause {

@@ -1,5 +1,6 @@
 //! `bash` runs: their limits and their replies.
 
+use cluster::state::Feature;
 use common::config::CommandsConfig;
 use common::error_code::{CallerError, ErrorCode};
 use common::util::shorten;
@@ -71,12 +72,12 @@ pub(in crate::run) struct ScriptOutcome {
 }
 
 impl Inner {
-    /// Fails while a member of the cluster is below a feature level.
-    pub(in crate::run) fn require_level(&self, level: u32) -> Result<(), Error> {
+    /// Fails while a member of the cluster lacks a feature.
+    pub(in crate::run) fn require_feature(&self, feature: Feature) -> Result<(), Error> {
         let older = self
             .cluster
             .as_ref()
-            .and_then(|cluster| cluster.state().member_below(level));
+            .and_then(|cluster| cluster.state().member_below(feature));
         match older {
             Some(node) => {
                 Err(sessions::Error::from(cluster::node::ProposeError::OlderMember { node }).into())
@@ -104,7 +105,7 @@ impl Inner {
         &self,
         request: &ExecutionRequest,
     ) -> Result<Limits, Error> {
-        self.require_level(cluster::state::COMMANDS)?;
+        self.require_feature(Feature::Commands)?;
         let bounds = |config: &CommandsConfig| {
             [config.timeout, config.timeout_max].map(|timeout| timeout.as_millis() as u64)
         };

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cluster::proto::{FinishTask, SessionHold, TaskStep};
-use cluster::state::{APPROVALS, SESSION_HOLDS};
+use cluster::state::Feature;
 use common::util::clock::now_ms;
 use futures::FutureExt as _;
 use sessions::{Attempt, Error, HeapId, Reply, Scope, SessionLock};
@@ -137,7 +137,7 @@ impl Program<'_> {
                 .inbox
                 .cluster
                 .state()
-                .all_members_support(SESSION_HOLDS)
+                .all_members_support(Feature::SessionHolds)
         {
             return None;
         }
@@ -158,7 +158,11 @@ impl Program<'_> {
     /// The capabilities that a node needs to resume the program: the MCP servers that it has called here.
     fn required_capabilities(&self, table: &PendingCallTable) -> Vec<String> {
         if table.called_servers.is_empty()
-            || !self.inbox.cluster.state().all_members_support(APPROVALS)
+            || !self
+                .inbox
+                .cluster
+                .state()
+                .all_members_support(Feature::Approvals)
         {
             return Vec::new();
         }

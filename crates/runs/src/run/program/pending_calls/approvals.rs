@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use cluster::proto::{ApprovalDecision, TaskApproval};
-use cluster::state::APPROVALS;
+use cluster::state::Feature;
 use egress::FailureCode;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -132,7 +132,11 @@ impl PendingCallTable {
     pub(super) fn approval_refusal(&self) -> Option<(FailureCode, String)> {
         let message = "nothing was sent: the call needs approval, which a node of an older version does not support; \
                        finish the cluster's upgrade";
-        let is_supported = self.inbox.cluster.state().all_members_support(APPROVALS);
+        let is_supported = self
+            .inbox
+            .cluster
+            .state()
+            .all_members_support(Feature::Approvals);
         (!is_supported).then(|| (FailureCode::OlderMember, message.to_owned()))
     }
 

@@ -18,124 +18,87 @@ use utoipa::ToSchema;
 
 use super::{ChangedFileBody, rfc3339};
 
-/// An execution's status and, once it has finished, its outcome.
-///
-/// If the script failed, `status` is not `completed` and `error` has the reason.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
-#[schema(example = json!({
-    "execution_id": "e1-19a2b3c4d5e-00112233445566778899",
-    "status": "completed",
-    "result": {"sum": 3},
-    "result_text": "{ sum: 3 }",
-    "result_truncated": false,
-    "output": "hello\n[WARN] careful\n",
-    "output_bytes": 21,
-    "truncated": false,
-    "created_at": "2026-01-02T03:04:05.678Z",
-    "started_at": "2026-01-02T03:04:05.678Z",
-    "finished_at": "2026-01-02T03:04:05.679Z",
-    "duration_ms": 0.431
-}))]
-pub struct ExecutionBody {
-    /// The execution id.
-    pub execution_id: String,
-    /// The status. All but `queued` and `running` are final.
-    pub status: Status,
-    /// The last expression's value as JSON. Absent if it has no JSON form, such as `undefined`, a function or a
-    /// circular object.
-    #[serde(default, with = "raw_json", skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "serde_json::Value")]
-    #[schema(value_type = Option<serde_json::Value>)]
-    pub result: Option<Arc<RawValue>>,
-    /// The value as a console would print it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
-    pub result_text: Option<Arc<str>>,
-    /// Whether the `result_bytes` limit dropped `result` or truncated `result_text`.
-    pub result_truncated: bool,
-    /// Console output, one line per call, prefixed with `[INFO] `, `[WARN] ` or `[ERROR] ` for those levels. Above the
-    /// `output_bytes` limit, the middle is replaced by a line stating how much was omitted.
-    pub output: String,
-    /// The total size of the console output, in bytes.
-    pub output_bytes: u64,
-    /// Whether the result or output is truncated.
-    pub truncated: bool,
-    /// The exit code of a `bash` run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub exit_code: Option<i32>,
-    /// With `separate_output`, the exact standard output: a string, or base64 unless it is UTF-8 without NUL.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stdout: Option<FileContents>,
-    /// With `separate_output`, the exact standard error.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stderr: Option<FileContents>,
-    /// Whether `stdout` or `stderr` is incomplete. Each is limited to its first `output_bytes` bytes.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub streams_truncated: bool,
-    /// Why the execution failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<ErrorBody>,
-    /// Warnings that did not fail the execution.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
-    /// Up to 100 external calls that the code made. Their effects remain even if the run is not committed.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub calls: Vec<CallRecord>,
-    /// The files requested by `return_files`, by path, and a result that is a `File`, by name.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub files: BTreeMap<String, FileContents>,
-    /// The result, if it is image data.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub picture: Option<Picture>,
-    /// The result rendered as PNG, if it is an SVG image, as bytes or as a string.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub picture_png: Option<Picture>,
-    /// Each image separately, if there are several.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(skip)]
-    pub pictures: Vec<Picture>,
-    /// Up to 20 files that the code created or changed in a session or heap.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(skip)]
-    pub changed_files: Vec<ChangedFileBody>,
-    /// The number of further changed files.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(skip)]
-    pub changed_files_omitted: Option<u64>,
-    /// When it was accepted (RFC 3339, UTC).
-    #[schema(format = DateTime)]
-    pub created_at: String,
-    /// When it started running.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
-    pub started_at: Option<String>,
-    /// When it finished.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
-    pub finished_at: Option<String>,
-    /// Time spent in the worker, in milliseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub duration_ms: Option<f64>,
-    /// Milliseconds spent in each phase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "serde_json::Value")]
-    pub phases: Option<Phases>,
-    /// The owner. Absent for `admin`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub belongs_to: Option<String>,
-    /// The session it ran in.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub session: Option<String>,
-    /// The resulting heap, which later runs can start from. If the run was not committed, the session's unchanged heap.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub heap: Option<String>,
-    /// The starting heap. Absent for a first run or an uncommitted run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub parent: Option<String>,
-    /// The outcome for a language model. Present once it has finished, if the request has `Prefer: model-reply`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(skip)]
-    pub model_reply: Option<ModelReply>,
+with_shared_fields! {
+    /// An execution's status and, once it has finished, its outcome.
+    ///
+    /// If the script failed, `status` is not `completed` and `error` has the reason.
+    #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
+    #[schema(example = json!({
+        "execution_id": "e1-19a2b3c4d5e-00112233445566778899",
+        "status": "completed",
+        "result": {"sum": 3},
+        "result_text": "{ sum: 3 }",
+        "result_truncated": false,
+        "output": "hello\n[WARN] careful\n",
+        "output_bytes": 21,
+        "truncated": false,
+        "created_at": "2026-01-02T03:04:05.678Z",
+        "started_at": "2026-01-02T03:04:05.678Z",
+        "finished_at": "2026-01-02T03:04:05.679Z",
+        "duration_ms": 0.431
+    }))]
+    pub struct ExecutionBody {
+        {
+            /// The execution id.
+            pub execution_id: String,
+            /// The status. All but `queued` and `running` are final.
+            pub status: Status,
+        }
+        ..result
+        {
+            /// Whether the `result_bytes` limit dropped `result` or truncated `result_text`.
+            pub result_truncated: bool,
+            /// Console output, one line per call, prefixed with `[INFO] `, `[WARN] ` or `[ERROR] ` for those levels. Above the
+            /// `output_bytes` limit, the middle is replaced by a line stating how much was omitted.
+            pub output: String,
+            /// The total size of the console output, in bytes.
+            pub output_bytes: u64,
+            /// Whether the result or output is truncated.
+            pub truncated: bool,
+        }
+        ..command_output
+        {
+            /// Why the execution failed.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub error: Option<ErrorBody>,
+            /// Warnings that did not fail the execution.
+            #[serde(default, skip_serializing_if = "Vec::is_empty")]
+            pub warnings: Vec<String>,
+        }
+        ..calls_and_files
+        {
+            /// The result, if it is image data.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub picture: Option<Picture>,
+            /// The result rendered as PNG, if it is an SVG image, as bytes or as a string.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub picture_png: Option<Picture>,
+        }
+        ..pictures_and_changes
+        ..times
+        {
+            /// Milliseconds spent in each phase.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            #[schemars(with = "serde_json::Value")]
+            pub phases: Option<Phases>,
+            /// The owner. Absent for `admin`.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub belongs_to: Option<String>,
+            /// The session it ran in.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub session: Option<String>,
+            /// The resulting heap, which later runs can start from. If the run was not committed, the session's unchanged heap.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub heap: Option<String>,
+            /// The starting heap. Absent for a first run or an uncommitted run.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub parent: Option<String>,
+            /// The outcome for a language model. Present once it has finished, if the request has `Prefer: model-reply`.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            #[schemars(skip)]
+            pub model_reply: Option<ModelReply>,
+        }
+    }
 }
 
 /// Why an execution did not complete.

@@ -1,7 +1,10 @@
 //! The JSON request and response bodies shared by HTTP and MCP.
 //!
-//! This module contains only data types and conversions. Each body derives both an OpenAPI schema and a JSON Schema for
+//! This crate contains only data types and conversions. Each body derives both an OpenAPI schema and a JSON Schema for
 //! MCP, so its doc comments are shown to users.
+
+#[macro_use]
+mod shared_fields;
 
 mod approval;
 mod changed_file;

@@ -8,46 +8,37 @@ use utoipa::ToSchema;
 use super::execution::round_to_microseconds;
 use super::{ErrorBody, rfc3339};
 
-/// An execution without its code, result and output.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
-pub struct ExecutionSummary {
-    /// The execution id.
-    pub execution_id: String,
-    /// The status.
-    pub status: Status,
-    /// The first meaningful line of the code, up to 80 characters.
-    #[serde(default)]
-    pub summary: String,
-    /// The owner. Absent for `admin`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub belongs_to: Option<String>,
-    /// The session it runs in.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub session: Option<String>,
-    /// The task it is a part of.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub task_id: Option<String>,
-    /// The total size of the console output, in bytes.
-    pub output_bytes: u64,
-    /// Whether the result or output is truncated.
-    pub truncated: bool,
-    /// Why the execution failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<ErrorBody>,
-    /// When it was accepted (RFC 3339, UTC).
-    #[schema(format = DateTime)]
-    pub created_at: String,
-    /// When it started running.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
-    pub started_at: Option<String>,
-    /// When it finished.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
-    pub finished_at: Option<String>,
-    /// Time spent in the worker, in milliseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub duration_ms: Option<f64>,
+with_shared_fields! {
+    /// An execution without its code, result and output.
+    #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
+    pub struct ExecutionSummary {
+        {
+            /// The execution id.
+            pub execution_id: String,
+            /// The status.
+            pub status: Status,
+            /// The first meaningful line of the code, up to 80 characters.
+            #[serde(default)]
+            pub summary: String,
+            /// The owner. Absent for `admin`.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub belongs_to: Option<String>,
+            /// The session it runs in.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub session: Option<String>,
+            /// The task it is a part of.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub task_id: Option<String>,
+            /// The total size of the console output, in bytes.
+            pub output_bytes: u64,
+            /// Whether the result or output is truncated.
+            pub truncated: bool,
+            /// Why the execution failed.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub error: Option<ErrorBody>,
+        }
+        ..times
+    }
 }
 
 /// A page of executions, newest first.

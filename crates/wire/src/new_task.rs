@@ -22,8 +22,7 @@ const BACKOFF_MS: u64 = 1000;
 /// Default maximum delay between retries, in milliseconds.
 const BACKOFF_MS_MAX: u64 = 60_000;
 
-with_run_options! {
-    json
+with_shared_fields! {
     /// A task: code that runs even if nodes fail.
     #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema, ToSchema)]
     #[serde(deny_unknown_fields)]
@@ -35,55 +34,14 @@ with_run_options! {
         "labels": {"team": "billing"}
     }))]
     pub struct NewTaskBody {
-        /// The source code, as in `POST /api/exec`.
-        pub code: String,
-        /// The language. Default: JavaScript, falling back to TypeScript.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub language: Option<LanguageName>,
-        /// Any JSON value, available to the script as the global `input`.
-        #[serde(default, with = "raw_json", skip_serializing_if = "Option::is_none")]
-        #[schemars(with = "serde_json::Value")]
-        #[schema(value_type = Option<serde_json::Value>)]
-        pub input: Option<Arc<RawValue>>,
-        /// Files to write before the code runs, keyed by workspace path.
-        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-        #[serde(deserialize_with = "super::names::unique_files")]
-        #[schemars(with = "BTreeMap<String, FileContents>")]
-        #[schema(value_type = BTreeMap<String, FileContents>)]
-        pub files: BTreeMap<FilePath, FileContents>,
-        /// Files and directories to return in the report's `files`; `.` returns all.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        #[schemars(with = "Vec<String>")]
-        #[schema(value_type = Vec<String>)]
-        pub return_files: Vec<FilePath>,
-        /// The standard input of a `bash` run.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub stdin: Option<FileContents>,
-        /// Environment variables for this `bash` run only.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub env: Option<BTreeMap<String, String>>,
-        /// The working directory for this `bash` run only, absolute or relative to `/workspace`.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub cwd: Option<String>,
-        /// Also return the exact `stdout` and `stderr` of a `bash` run.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub separate_output: Option<bool>,
-        /// The session to run in. Its changes and the task's result are committed atomically.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schema(min_length = 1, max_length = 256)]
-        pub session: Option<String>,
-        /// The id that `session` must have. The request then fails with 404 if that session no longer exists.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schema(pattern = "^[0-9a-f]{32}$")]
-        pub session_id: Option<String>,
-        /// The heap to start from (64 hex digits). Excludes `session`.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schema(min_length = 64, max_length = 64)]
-        pub heap: Option<String>,
-        /// The template to start from; `""` for none. With `session`, it applies only if the session is new. Defaults
-        /// to the template `default`, if there is one. Cannot be combined with `heap`.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub template: Option<String>,
+        ..code
+        {
+            /// The session to run in. Its changes and the task's result are committed atomically.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            #[schema(min_length = 1, max_length = 256)]
+            pub session: Option<String>,
+        }
+        ..starting_state
     } then {
         /// Functions that the code can call as `tools.NAME()`. Clients claim the calls at `/api/tasks/{id}/calls/claim`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -153,24 +111,13 @@ impl NewTaskBody {
             .map(common::util::duration::parse)
             .transpose()?;
         let run_options = RunOptions::from(&self);
-        let request = ExecutionRequestBody {
-            code: self.code,
-            language: self.language,
-            input: self.input,
-            files: self.files,
-            return_files: self.return_files,
-            stdin: self.stdin,
-            env: self.env,
-            cwd: self.cwd,
-            separate_output: self.separate_output,
+        let mut request = ExecutionRequestBody {
             session: self.session,
-            session_id: self.session_id,
-            heap: self.heap,
-            template: self.template,
             tools: self.tools,
             idempotency_key: self.idempotency_key,
             ..run_options.into()
         };
+        move_shared_fields!(code, starting_state: self => request);
         Ok(NewTask {
             name: self.name,
             requires: Vec::new(),

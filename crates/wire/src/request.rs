@@ -21,8 +21,7 @@ use utoipa::ToSchema;
 pub const LARGE_BODY_HINT: &str = "upload large data as a session file with PUT /api/sessions/{name}/files/{path}; an \
                                  operator can raise --body-bytes-max";
 
-with_run_options! {
-    json
+with_shared_fields! {
     /// Code to run.
     #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema, ToSchema)]
     #[serde(deny_unknown_fields)]
@@ -32,60 +31,18 @@ with_run_options! {
         "timeout_ms": 5000
     }))]
     pub struct ExecutionRequestBody {
-        /// The source code. Its last expression or a top-level `return` gives the result. Top-level `await` is allowed.
-        pub code: String,
-        /// The language. By default, JavaScript with a fallback to TypeScript.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub language: Option<LanguageName>,
-        /// Any JSON value, passed to the script as the global `input`.
-        #[serde(default, with = "raw_json", skip_serializing_if = "Option::is_none")]
-        #[schemars(with = "serde_json::Value")]
-        #[schema(value_type = Option<serde_json::Value>)]
-        pub input: Option<Arc<RawValue>>,
-        /// Files to write before the code runs, keyed by workspace path.
-        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-        #[serde(deserialize_with = "super::names::unique_files")]
-        #[schemars(with = "BTreeMap<String, FileContents>")]
-        #[schema(value_type = BTreeMap<String, FileContents>)]
-        pub files: BTreeMap<FilePath, FileContents>,
-        /// Files and directories to return in `files` after the run; `.` returns all. Their total size is limited by
-        /// `result_bytes`.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        #[schemars(with = "Vec<String>")]
-        #[schema(value_type = Vec<String>)]
-        pub return_files: Vec<FilePath>,
-        /// The standard input of a `bash` run.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub stdin: Option<FileContents>,
-        /// Environment variables for this `bash` run only.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub env: Option<BTreeMap<String, String>>,
-        /// The working directory for this `bash` run only, absolute or relative to `/workspace`.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub cwd: Option<String>,
-        /// Also return the exact `stdout` and `stderr` of a `bash` run.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub separate_output: Option<bool>,
-        /// The timeout in seconds. Cannot be combined with `timeout_ms`.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schema(minimum = 1)]
-        pub execution_timeout_secs: Option<u64>,
-        /// The name of the session to run in, created if needed. Its state persists for the next run, on any node.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schema(min_length = 1, max_length = 256)]
-        pub session: Option<String>,
-        /// The id that `session` must have. The request then fails with 404 if that session no longer exists.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schema(pattern = "^[0-9a-f]{32}$")]
-        pub session_id: Option<String>,
-        /// The heap to start from, as 64 hex digits. The run belongs to no session. Cannot be combined with `session`.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        #[schema(min_length = 64, max_length = 64)]
-        pub heap: Option<String>,
-        /// The template to start from; `""` for none. With `session`, it applies only if the session is new. Defaults
-        /// to the template `default`, if there is one. Cannot be combined with `heap`.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub template: Option<String>,
+        ..code
+        {
+            /// The timeout in seconds. Cannot be combined with `timeout_ms`.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            #[schema(minimum = 1)]
+            pub execution_timeout_secs: Option<u64>,
+            /// The name of the session to run in, created if needed. Its state persists for the next run, on any node.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            #[schema(min_length = 1, max_length = 256)]
+            pub session: Option<String>,
+        }
+        ..starting_state
     } then {
         /// Functions of the client that the code can call as `tools.NAME()`. Requires `Accept: text/event-stream`.
         #[serde(default, skip_serializing_if = "Option::is_none")]

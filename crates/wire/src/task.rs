@@ -207,68 +207,43 @@ pub struct ScheduledRunBody {
     pub error: Option<String>,
 }
 
-/// The outcome of a task attempt.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
-pub struct ReportBody {
-    /// The run's status, as for an execution.
-    pub status: Status,
-    /// The value of the last expression as JSON, if any.
-    #[serde(default, with = "raw_json", skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "serde_json::Value")]
-    #[schema(value_type = Option<serde_json::Value>)]
-    pub result: Option<Arc<RawValue>>,
-    /// The value as a console would print it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
-    pub result_text: Option<Arc<str>>,
-    /// The exit code of a `bash` run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub exit_code: Option<i32>,
-    /// With `separate_output`, the exact standard output: a string, or base64 unless it is UTF-8 without NUL.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stdout: Option<FileContents>,
-    /// With `separate_output`, the exact standard error.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stderr: Option<FileContents>,
-    /// Whether `stdout` or `stderr` is incomplete. Each is limited to its first `output_bytes` bytes.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub streams_truncated: bool,
-    /// Why it did not complete.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<ErrorBody>,
-    /// Console output.
-    pub output: String,
-    /// Total output size in bytes.
-    pub output_bytes: u64,
-    /// Calls made outside the sandbox, as for an execution.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub calls: Vec<CallRecord>,
-    /// The files requested by `return_files`, by path, and a result that is a `File`, by name.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub files: BTreeMap<String, FileContents>,
-    /// The result, if it is image data.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(skip)]
-    pub picture: Option<Picture>,
-    /// The result rendered as PNG, if it is an SVG image.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(skip)]
-    pub picture_png: Option<Picture>,
-    /// Each image separately, if there are several.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(skip)]
-    pub pictures: Vec<Picture>,
-    /// Up to 20 files that the code created or changed in a session or heap.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(skip)]
-    pub changed_files: Vec<ChangedFileBody>,
-    /// The number of further changed files.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(skip)]
-    pub changed_files_omitted: Option<u64>,
-    /// Warnings for the caller.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
+with_shared_fields! {
+    /// The outcome of a task attempt.
+    #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
+    pub struct ReportBody {
+        {
+            /// The run's status, as for an execution.
+            pub status: Status,
+        }
+        ..result
+        ..command_output
+        {
+            /// Why it did not complete.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub error: Option<ErrorBody>,
+            /// Console output.
+            pub output: String,
+            /// Total output size in bytes.
+            pub output_bytes: u64,
+        }
+        ..calls_and_files
+        {
+            /// The result, if it is image data.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            #[schemars(skip)]
+            pub picture: Option<Picture>,
+            /// The result rendered as PNG, if it is an SVG image.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            #[schemars(skip)]
+            pub picture_png: Option<Picture>,
+        }
+        ..pictures_and_changes
+        {
+            /// Warnings for the caller.
+            #[serde(default, skip_serializing_if = "Vec::is_empty")]
+            pub warnings: Vec<String>,
+        }
+    }
 }
 
 /// A page of tasks, newest first.

@@ -1,6 +1,7 @@
 //! Sets up logging and, through the `traces` module, trace export.
 
 mod log_writer;
+mod targets;
 mod traces;
 
 use std::io;
@@ -12,17 +13,6 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 use self::log_writer::LogWriter;
 pub use self::traces::TraceExporter;
-
-/// Log targets of earlier releases, in which the node was one crate, and the targets that replace them.
-const MOVED_TARGETS: [(&str, &str); 7] = [
-    ("mcp_v8::audit", "mcp_v8_common::audit"),
-    ("mcp_v8::config", "mcp_v8_common::config"),
-    ("mcp_v8::outside", "mcp_v8_egress"),
-    ("mcp_v8::service", "mcp_v8_service"),
-    ("mcp_v8::storage", "mcp_v8_storage"),
-    ("mcp_v8::tokens", "mcp_v8_service::access::tokens"),
-    ("mcp_v8::workers", "mcp_v8_supervisor"),
-];
 
 /// Starts logging to standard error, because standard output may carry MCP messages or a result.
 ///
@@ -44,7 +34,7 @@ pub fn start(
         .filter(|configured| !configured.is_empty());
     let filter = configured
         .map(with_quiet_libraries)
-        .and_then(|configured| EnvFilter::try_new(with_current_targets(&configured)).ok())
+        .and_then(|configured| EnvFilter::try_new(targets::translate(&configured)).ok())
         .unwrap_or_else(|| {
             // rmcp's worker logs each refused handshake, even if the next transport succeeds.
             EnvFilter::new(format!(
@@ -69,12 +59,6 @@ pub fn start(
         tracing::debug!("logging is already initialized");
     }
     Ok(traces)
-}
-
-/// Rewrites a `RUST_LOG` filter that was written for an earlier release.
-fn with_current_targets(filter: &str) -> String {
-    let moves = MOVED_TARGETS.iter();
-    moves.fold(filter.to_owned(), |text, (old, new)| text.replace(old, new))
 }
 
 /// Limits the Raft and MCP libraries to errors unless the filter names them or asks for debug output. They log every
@@ -109,13 +93,5 @@ mod tests {
         ] {
             assert_eq!(with_quiet_libraries(filter.to_owned()), filter);
         }
-    }
-
-    #[test]
-    fn filters_of_earlier_releases_keep_their_meaning() {
-        assert_eq!(
-            with_current_targets("mcp_v8=info,mcp_v8::service::run=debug,mcp_v8::workers=trace"),
-            "mcp_v8=info,mcp_v8_service::run=debug,mcp_v8_supervisor=trace"
-        );
     }
 }

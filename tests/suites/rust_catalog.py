@@ -21,6 +21,9 @@ CargoMessage = dict[str, Any]
 
 ROOT = Path(__file__).resolve().parents[2]
 RULES_FILE = Path(__file__).with_name("rust_tiers.txt")
+# Its Cargo.toml explains why a build of one package selects this one too.
+FEATURES_PACKAGE = "--package=mcp-v8-test-features"
+NODE_PACKAGES = ("--workspace", "--exclude=worker")
 
 
 @dataclass(frozen=True)
@@ -70,8 +73,24 @@ class RustTest:
         return any(rule.action == "alone" for rule in self.rules)
 
 
+def source_of(target: CargoMessage) -> str:
+    return re.sub(r"(/src)?/(lib|main)\.rs$", "", os.path.relpath(target["src_path"], ROOT))
+
+
+def programs() -> dict[str, list[str]]:
+    """Maps the source of each test program to the arguments with which `cargo test` selects it."""
+    metadata = json.loads(subprocess.check_output(["cargo", "metadata", "--no-deps", "--format-version=1"], cwd=ROOT))
+    selections = {}
+    for package in metadata["packages"]:
+        for target in package["targets"]:
+            if target["test"]:
+                [kind] = target["kind"]
+                selections[source_of(target)] = [f"--package={package['name']}", "--lib" if kind == "lib" else f"--{kind}={target['name']}"]
+    return selections
+
+
 def build(arguments: Sequence[str | Path], variables: dict[str, str]) -> Iterator[CargoMessage]:
-    command = ["cargo", "build", "--locked", "--tests", "--message-format=json-render-diagnostics", *arguments]
+    command = ["cargo", *arguments, "--locked", "--message-format=json-render-diagnostics"]
     with subprocess.Popen(command, cwd=ROOT, env=os.environ | variables, stdout=subprocess.PIPE, text=True) as cargo:
         assert cargo.stdout
         yield from map(json.loads, cargo.stdout)
@@ -84,7 +103,7 @@ def tests_in(messages: Iterable[CargoMessage]) -> list[RustTest]:
     for message in messages:
         if message.get("executable") and message["profile"]["test"]:
             executable = Path(message["executable"])
-            source = re.sub(r"(/src)?/(lib|main)\.rs$", "", os.path.relpath(message["target"]["src_path"], ROOT))
+            source = source_of(message["target"])
             names = names_in(executable) - names_in(executable, "--ignored")
             tests += [RustTest(source, name, executable, Path(message["manifest_path"]).parent) for name in names]
     return tests
@@ -100,7 +119,7 @@ def target_directory() -> Path:
 
 def build_worker_tests() -> list[RustTest]:
     # These arguments match crates/engine/build.rs, so the tests reuse its build and run at the worker's fixed addresses.
-    arguments = ["--package=worker", "--profile=worker", f"--target={platform.machine()}-unknown-linux-gnu"]
+    arguments = ["build", "--tests", "--package=worker", "--profile=worker", f"--target={platform.machine()}-unknown-linux-gnu"]
     flags = "\x1f".join((ROOT / "worker/rustflags").read_text().splitlines())
     return tests_in(build([*arguments, "--target-dir", target_directory() / "worker"], {"CARGO_ENCODED_RUSTFLAGS": flags}))
 
@@ -111,12 +130,21 @@ def is_engine_library(message: CargoMessage) -> bool:
 
 def build_tests(*node_targets: str) -> list[RustTest]:
     """Overlaps the builds of the node's and the worker's tests, because each has phases that use one CPU."""
-    messages = build(["--workspace", "--exclude=worker", *node_targets], {})
+    messages = build(["build", "--tests", *NODE_PACKAGES, *node_targets], {})
     # The worker and its tests write the same linker map, which the tests read. So the worker must be linked first.
     tests = tests_in(takewhile(lambda message: not is_engine_library(message), messages))
     with ThreadPoolExecutor() as pool:
         worker_tests = pool.submit(build_worker_tests)
         return sorted([*tests, *tests_in(messages), *worker_tests.result()], key=str)
+
+
+def build_program(source: str, selection: Sequence[str]) -> list[RustTest]:
+    """Builds one test program, with the dependencies that `build_tests` uses."""
+    if source != "worker":
+        return tests_in(build(["test", "--no-run", FEATURES_PACKAGE, *selection], {}))
+    # The worker must be linked before its tests, as in `build_tests`.
+    list(build(["build", "--tests", "--lib", FEATURES_PACKAGE, "--package=mcp-v8-engine"], {}))
+    return build_worker_tests()
 
 
 if __name__ == "__main__":

@@ -11,10 +11,12 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from jobs import Job, JobResult, Outcome, exit_on_signals, run_jobs
-from rust_catalog import RustTest, build_tests, target_directory
+from rust_catalog import RustTest, build_program, build_tests, programs, target_directory
 
 # The modules that --quick runs. None of them starts a cluster.
 QUICK_TESTS = re.compile(r"tests/it:(api|http|http_bad_input|http_follow|mcp)::")
+# `PROGRAM:NAME`. The paths in a test's name have two colons.
+PROGRAM_FILTER = re.compile(r"(?P<source>[\w./-]+):(?!:)(?P<name>.*)")
 CONCURRENCY_MAX = 16
 TIMEOUT_SECS = 86_400 if "SOAK" in os.environ else 600
 SLOWEST_SHOWN = 10
@@ -39,9 +41,30 @@ def parse_arguments() -> argparse.Namespace:
     return options
 
 
+def split_filter(text: str) -> tuple[str | None, str]:
+    """The source of the test program that a filter names, if any, and the rest of the filter."""
+    match = PROGRAM_FILTER.fullmatch(text)
+    return (os.path.normpath(match["source"]), match["name"]) if match else (None, text)
+
+
+def build_selected(options: argparse.Namespace) -> list[RustTest]:
+    """Builds the test programs that the filters name, or all if a filter names none."""
+    sources = {"tests/it"} if options.quick else {split_filter(text)[0] for text in options.filters}
+    named = sorted(source for source in sources if source)
+    known = programs()
+    if unknown := [source for source in named if source not in known]:
+        sys.exit(f"error: there is no test program {unknown[0]!r}. The programs are:\n    " + "\n    ".join(sorted(known)))
+    if not named or None in sources:
+        return build_tests()
+    return sorted((test for source in named for test in build_program(source, known[source])), key=str)
+
+
 def is_selected(test: RustTest, options: argparse.Namespace) -> bool:
     def matches(text: str) -> bool:
-        return text in (test.name, str(test)) if options.exact else text in str(test)
+        source, name = split_filter(text)
+        if source not in (None, test.source):
+            return False
+        return name == test.name if options.exact else name in (test.name if source else str(test))
 
     if any(map(matches, options.skip)) or (options.filters and not any(map(matches, options.filters))):
         return False
@@ -124,7 +147,7 @@ def main() -> None:
     if options.check_arguments:
         return
     exit_on_signals()
-    tests = build_tests()
+    tests = build_selected(options)
     selected = [test for test in tests if is_selected(test, options)]
     if not selected:
         sys.exit("error: no test matches the filters")

@@ -1,0 +1,3 @@
+//! The only target of this package, whose purpose is in `Cargo.toml`.
+
+fn main() {}

@@ -4,7 +4,7 @@
 //!
 //! * `cli` reads the command line and the configuration, and starts a `server`.
 //! * `server` is the only module that wires the components together.
-//! * `api` (HTTP), `mcp` and `grpc` parse a request, make one call to the `service` crate, and render the response.
+//! * `api` (HTTP), `mcp` and `grpc` parse a request, make one call to a service, and render the response.
 //!   The JSON types that `api` and `mcp` share are in the `wire` crate.
 //!
 //! ARCHITECTURE.md maps the crates and follows a request through them.

@@ -1,5 +1,7 @@
 //! Coding agents: stored conversations with a model, each with a workspace session. See `DESIGN.md`.
 //!
+//! Code belongs here if it talks to a model, or writes what a model reads. The providers' protocols are in `models`.
+//!
 //! * `create`: new agents, forks and messages; `follow`: event streams; `report`: diff and report;
 //!   `apply`: apply and undo; `git`: the repository, bundles and refreshes; `notify`: the webhook.
 //! * `validation`: checks of requests; `draft`: a new agent's workspace; `forks`: related agents.
@@ -11,6 +13,8 @@
 //! * `running_call`: live output and interrupts; `images`: checks and limits of images.
 //! * `guards`: caps on budgets and readers of projects; `audit`: entries of the audit log.
 //! * `tools`, `prompt`, `surroundings`: what the model is offered and told.
+//! * `code_tool`: the description of `run_js` and the reply to a run, also for the models of MCP clients and libraries.
+//! * `projects`: copies a project into an agent's workspace, and applies the diff.
 
 mod agent_loop;
 mod apply;

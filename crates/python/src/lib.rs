@@ -1,5 +1,8 @@
 //! Obtains Pyodide and its packages, serves them to runs, and builds the Python template. See `DESIGN.md`.
 //!
+//! Code belongs here if it provides the interpreter or runs inside it. A Python run itself takes the same path through
+//! `runs` as any other.
+//!
 //! * `setup`: the background task; `template`: the stored templates.
 //! * `resolver`, `demands`: choose the wheels; `sources`, `runtime`: download and verify; `lock_file`, `index`: formats.
 //! * `distribution`: the stored result; `supply`: assembles and extends it; `provider`: answers a worker's requests.

@@ -1,5 +1,8 @@
 //! Sessions: JavaScript state that persists from run to run and can resume on any node.
 //!
+//! Code belongs here if it decides where that state lives, or stores, restores or removes it. What a run does with
+//! the state belongs in `runs`.
+//!
 //! A run passes through these modules in order:
 //!
 //! * `ownership`: the fenced claims that decide which node runs a session.
@@ -22,6 +25,11 @@
 //! * `history`: creates, inspects and modifies sessions without a run; `identity`: their names and ids.
 //! * `transfer`: exports and imports a session as a file.
 //! * `trim`: enforces the history limit.
+//! * `tags`: small values that all nodes share, and that can name a heap; `names`: listing both by name.
+//!
+//! Two modules are shared with `runs`:
+//!
+//! * `allowlists`: the hosts and tools that a session or a run may use; `phases`: the timing of a run.
 
 pub mod allowlists;
 mod commit;

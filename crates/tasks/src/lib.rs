@@ -1,10 +1,16 @@
 //! Tasks: background runs that survive node failures.
 //!
+//! Code belongs here if it decides when and where code runs without a waiting caller, or records the outcome. Each
+//! attempt is an execution of `runs`.
+//!
 //! A task is committed to the cluster's log before its creator gets a response. The leader assigns it to a node with a
 //! fence. `runner` runs the tasks assigned to this node and reports each result, which is accepted only with the
 //! current fence. In a session, the run's effect and the task's result are a single command, so a result is recorded
 //! exactly once. A task that waits or makes external calls commits steps and resumes from the latest one; see
 //! [`runs::run::program`].
+//!
+//! * `approvals`: the calls that wait for a person's decision.
+//! * `webhook`: delivers events of approvals and agents to the operator.
 
 mod agent;
 pub mod approvals;

@@ -1,5 +1,5 @@
 // Obtains Pyodide, the glue and wheels from the node, as directories under /packages. The node's side is
-// `service::python::provider`. A replay finds a response by the text of its request, so the requests must not change.
+// `python::provider`. A replay finds a response by the text of its request, so the requests must not change.
 
 const { PYTHON, ask } = require("internal:ask");
 const { directoryOf, installed } = require("internal:modules/installed");

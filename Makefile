@@ -50,16 +50,16 @@ docs: ## Regenerate the reference pages in docs/, and the list of suites
 
 agents: ## Give an agent ten small coding tasks; MODEL=… names the model (default: a scripted one), PROGRAM=… an existing binary
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
-	tests/agents/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" $(MODEL)
+	python3 -m tests.product.agents.coding_tasks "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" $(MODEL)
 
 release-check: ## Build and test the release binary and image from scratch, and run the emulated tests; needs root; PARTS='build load' selects parts
 	.ci/release-check $(PARTS)
 
 arm64: ## Cross-build for aarch64 and test under emulation; needs root; PARTS='rules twins' selects parts
-	tests/emulated/run aarch64 $(PARTS)
+	tests/deploy/emulated/run aarch64 $(PARTS)
 
 cpu-models: ## Move twin programs between this CPU and an emulated Haswell; needs root
-	tests/emulated/run x86_64 $(PARTS)
+	tests/deploy/emulated/run x86_64 $(PARTS)
 
 soak: ## Run the long versions of the CI tests overnight: mixed load, failovers, partitions, maintenance, upgrades, power loss, faults, twin tests
 	bench/soak --seconds 600
@@ -97,20 +97,20 @@ rules: ## Remove the line that implements each process image rule, and check tha
 failover: ## Kill the leader 50 times while a client writes every 10 ms
 	bench/failover --kills 50 --gap-ms-max 1500
 
-partitions: ## Inject partitions, freezes and crashes (tests/nemesis) on 3 and 5 nodes, seeds 1 to 30; needs root; SEEDS='4 9' sets the seeds, PROGRAM=… tests an existing binary
+partitions: ## Inject partitions, freezes and crashes (tests/faults/nemesis) on 3 and 5 nodes, seeds 1 to 30; needs root; SEEDS='4 9' sets the seeds, PROGRAM=… tests an existing binary
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
-	tests/partitions "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}"
+	tests/faults/partitions "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}"
 
-maintenance: ## Drain, replace, restore and damage nodes under load (tests/nemesis), 20 seeds of two minutes; needs root; SEEDS='4 9' sets the seeds, OPTIONS=… adds options, PROGRAM=… tests an existing binary
+maintenance: ## Drain, replace, restore and damage nodes under load (tests/faults/nemesis), 20 seeds of two minutes; needs root; SEEDS='4 9' sets the seeds, OPTIONS=… adds options, PROGRAM=… tests an existing binary
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
 	NODES=$${NODES:-3} SEEDS=$${SEEDS:-$$(seq 20)} \
-		tests/partitions "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" --operator --seconds 120 --time-scale 4 $(OPTIONS)
+		tests/faults/partitions "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" --operator --seconds 120 --time-scale 4 $(OPTIONS)
 
 upgrades: ## Run a rolling upgrade under load from each release, and from 0.6.0 with the operator; needs root and zstd; PROGRAM=… tests an existing binary
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
 	PROGRAM="$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" scripts/test --suite upgrade
 	old=$$(mktemp) && trap 'rm -f "$$old"' EXIT && ../shared/formats/released.py 6 mcp-v8 "$$old" && \
-		tests/nemesis/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" --operator --upgrade-from "$$old" \
+		python3 -m tests.faults.nemesis "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" --operator --upgrade-from "$$old" \
 			--once --operations drain,crash,empty --time-scale 4
 
 session-twins: ## Run 10,000 random programs in sessions that move between three nodes; SESSION_TWINS_SEED=N sets the seed
@@ -130,7 +130,7 @@ tasks: ## Run 100 rounds of 24 tasks while three nodes are killed, frozen and pa
 
 applies: ## Compare 2,000 rounds of random edits, applies, undos and kills with git; PROGRAM=… tests an existing binary
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8
-	tests/projects/run "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" --rounds 2000
+	python3 -m tests.product.projects.random_histories "$${PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/mcp-v8}" --rounds 2000
 
 api-judges: ## Generate and use a client from the OpenAPI document, and count the MCP tool list's tokens; PROGRAM=… tests an existing binary
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8

@@ -20,10 +20,10 @@ jobs:
       matrix:
         include:
           - name: clients
-            fixtures: mcp-apps mcp-sdk mcp-servers tests/mcp/requirements.txt
+            fixtures: mcp-apps mcp-sdk mcp-servers group:mcp-sdk
             suites: mcp-apps,mcp-typescript-sdk,mcp-reference-servers,mcp-sdk
           - name: frameworks
-            fixtures: frameworks workerd sdk/tests/requirements.txt tests/models/requirements.txt
+            fixtures: frameworks workerd group:libraries group:models
             suites: libraries,frameworks,typescript-frameworks,models
           - name: packages
             fixtures: jobs package-managers bundlers

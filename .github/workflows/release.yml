@@ -36,8 +36,8 @@ jobs:
           cp dist/mcp* "target/builds/$ARCHITECTURE/"
           docker save --output "target/builds/$ARCHITECTURE/image.tar" "mcp-v8:$ARCHITECTURE"
           tar --extract --file dist/*-linux.tar.gz --strip-components 1 --directory target/packaged
-      - run: tests/release/run "$PROGRAM" restart
-      - run: tests/release/run "$PROGRAM" python
+      - run: python3 -m tests.deploy.release.check_binary "$PROGRAM" restart
+      - run: python3 -m tests.deploy.release.check_binary "$PROGRAM" python
       - if: matrix.architecture == 'amd64'
         run: .ci/github-suites npm-archives
         env:

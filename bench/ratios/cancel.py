@@ -10,7 +10,8 @@ import sys
 import time
 
 from harness import ERRORS_ONLY, Client
-from testbed import Node
+
+from tests.harness.testbed import Node
 
 ROUNDS = 50
 MEDIAN_MS_MAX = 100

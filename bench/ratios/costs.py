@@ -21,9 +21,10 @@ import report
 import slow_tool
 from cost_workloads import PANDAS_JOB, WORKLOADS, Workload
 from harness import ERRORS_ONLY, TARGET, Client, Comparison, Json
-from python_runtime import runtime_directory
 from small_runs import COUNT, store_engine
-from testbed import Node, wait_until
+
+from tests.harness.python_runtime import runtime_directory
+from tests.harness.testbed import Node, wait_until
 
 PARTS = (*WORKLOADS, "waiting")
 # An agent of the fleet makes this many runs within the default `pack-after-secs`.

@@ -21,7 +21,8 @@ from pathlib import Path
 import footprint
 from harness import ERRORS_ONLY, TARGET, Client, Json, Samples
 from small_runs import store_engine
-from testbed import Node
+
+from tests.harness.testbed import Node
 
 RETENTION_FLAGS = (
     "--heap-ttl-secs=20",

@@ -13,8 +13,9 @@ import footprint
 import slow_tool
 from ageing_proxy import AgeingProxy
 from harness import ERRORS_ONLY
-from seaweedfs import BUCKET, SeaweedFs
-from testbed import Cluster, Node
+
+from tests.harness.seaweedfs import BUCKET, SeaweedFs
+from tests.harness.testbed import Cluster, Node
 
 
 @dataclass

@@ -1,4 +1,4 @@
-"""Runs a node of each build, sends load, and pairs measurements. Importing it makes `testbed` importable."""
+"""Runs a node of each build, sends load, and pairs measurements. Importing it makes `tests.harness` importable."""
 
 import contextlib
 import http.client
@@ -13,8 +13,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/support"))
-from testbed import Node
+sys.path.append(str(Path(__file__).resolve().parents[2]))
+from tests.harness.testbed import Node
 
 Json = Any
 # One value per round.

@@ -17,7 +17,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness import ERRORS_ONLY, TARGET, Client
-from testbed import Node, wait_until
+
+from tests.harness.testbed import Node, wait_until
 
 SCRIPT = """const rows = Array.from({length: 100}, (_, id) => ({id, score: Math.random()}));
 rows.sort((a, b) => a.score - b.score);

@@ -12,7 +12,8 @@ import footprint
 import slow_tool
 from harness import Client, Comparison, Harness, Samples, ratios
 from small_runs import COUNT, store_engine
-from testbed import Node, wait_until
+
+from tests.harness.testbed import Node, wait_until
 
 RUNS_PER_ROUND = 500
 # Ends the round of a node that has become very slow.

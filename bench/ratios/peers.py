@@ -8,7 +8,8 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from harness import ROOT, TARGET, Client, Harness, Json
-from testbed import Process, reserve_port
+
+from tests.harness.testbed import Process, reserve_port
 
 TOOLS = TARGET / "bench-tools"
 WORKERD = ROOT / "bench/peers/workerd"

@@ -12,7 +12,8 @@ from pathlib import Path
 
 import peers
 from harness import CLIENTS, Client, Comparison, Harness, describe_clients, ratios
-from testbed import Process, reserve_port
+
+from tests.harness.testbed import Process, reserve_port
 
 PROGRAM = """let sum = 0;
 for (let n = 0; n < 10; n++) sum += Number(await (await fetch(input, { method: "POST", body: String(n) })).text());

@@ -14,10 +14,11 @@ from pathlib import Path
 
 import footprint
 import peers
-from harness import ROOT, Client
-from python_runtime import runtime_directory
+from harness import Client
 from python_systems import PYODIDE_RUNNER, Sample, System, long_lived, on_node, process_per_run
-from testbed import Node
+
+from tests.harness.python_runtime import runtime_directory
+from tests.harness.testbed import Node
 
 HERE = Path(__file__).parent
 SCRIPTS: dict[str, dict[str, str]] = tomllib.loads((HERE / "python_scripts.toml").read_text())
@@ -52,8 +53,7 @@ def wall_ms(samples: list[Sample]) -> float:
 
 def install_references() -> tuple[Path, Path]:
     """Returns the tests' directory with `python` and `node`, and a Python that also has Jupyter and Monty."""
-    sys.path.append(str(ROOT / "tests/python"))
-    native: Path = importlib.import_module("references").native_programs()
+    native: Path = importlib.import_module("tests.product.python.references").native_programs()
     python = peers.TOOLS / "jupyter/bin/python"
     if not python.exists():
         subprocess.run([native / "python", "-m", "venv", "--system-site-packages", "--without-pip", python.parents[1]], check=True)

@@ -15,7 +15,8 @@ from pathlib import Path
 import footprint
 from footprint import CpuTime
 from harness import Client, Json
-from testbed import Node
+
+from tests.harness.testbed import Node
 
 # The protocol is that of monty_runner.py.
 PYODIDE_RUNNER = """

@@ -19,10 +19,11 @@ from ageing_proxy import AgeingProxy
 from endurance import expect
 from footprint import MIB
 from harness import TARGET
-from python_runtime import runtime_directory
 from retention_load import EndlessSession, abandon_session, connect, endless_sessions
-from seaweedfs import BUCKET, SeaweedFs
-from testbed import Node
+
+from tests.harness.python_runtime import runtime_directory
+from tests.harness.seaweedfs import BUCKET, SeaweedFs
+from tests.harness.testbed import Node
 
 FLAGS = (
     "--session-idle-secs=180",

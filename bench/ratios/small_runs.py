@@ -6,7 +6,8 @@ from collections.abc import Iterator
 
 import peers
 from harness import CLIENTS, Client, Comparison, Harness, describe_clients, ratios
-from testbed import wait_until
+
+from tests.harness.testbed import wait_until
 
 COUNT = "x = (globalThis.x ?? 0) + 1; 3"
 # Takes about 250 MB in the process.

@@ -13,7 +13,8 @@ import footprint
 from harness import CLIENTS, ERRORS_ONLY, Client, Comparison, Harness, describe_clients, ratios
 from small_runs import store_engine
 from templates import LOOKUP, TABLE
-from testbed import Node
+
+from tests.harness.testbed import Node
 
 # About 20 MB.
 HEAP_ROWS = 140_000

@@ -10,7 +10,8 @@ from pathlib import Path
 import peers
 from harness import CLIENTS, ROOT, Client, Comparison, Harness, describe_clients, ratios
 from small_runs import store_engine
-from testbed import Process, wait_until
+
+from tests.harness.testbed import Process, wait_until
 
 # The numbers of rows that make templates of about 20 and 300 MB, with their goals.
 GOALS = {140_000: "≤ 1.3", 2_400_000: "≤ 1.6"}

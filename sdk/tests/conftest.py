@@ -9,8 +9,9 @@ import pytest
 from bank import Bank
 from proxy import Proxy
 from support import PROGRAM, output_of, serving
-from testbed import Node, ScriptedModel, recent_logs, reserve_port
 from typescript import Application
+
+from tests.harness.testbed import Node, ScriptedModel, recent_logs, reserve_port
 
 SUM = "(await tools.orders({customer: 'c1'})).reduce((sum, row) => sum + row.total, 0)"
 SCRIPTS = {

@@ -8,7 +8,8 @@ import zipapp
 
 import pytest
 from support import PROGRAM, ROOT, process
-from testbed import wait_until
+
+from tests.harness.testbed import wait_until
 
 APPLICATION = """
 import sys, mcp_v8

@@ -10,7 +10,8 @@ import pytest
 from bank import FILE, IMAGE, PARALLEL_PAYMENTS, PNG_BASE64, TWO_PAYMENTS, approve_elsewhere
 from mcp_v8 import CodeTool
 from support import PROGRAM, WAIT_SECS, serving
-from testbed import Node
+
+from tests.harness.testbed import Node
 
 
 @pytest.fixture

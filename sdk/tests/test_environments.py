@@ -13,7 +13,8 @@ import mcp_v8
 import pytest
 from jupyter_client.manager import start_new_kernel
 from support import PROGRAM, WAIT_SECS, serving
-from testbed import Process, reserve_port, responds
+
+from tests.harness.testbed import Process, reserve_port, responds
 
 # The master uses its connections and the tools' event loop before it forks. The barrier needs a request in each worker.
 WEB_APPLICATION = """

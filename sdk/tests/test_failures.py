@@ -10,7 +10,8 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import mcp_v8
 import pytest
 from support import PROGRAM, WAIT_SECS, process, serving
-from testbed import Cluster, Node
+
+from tests.harness.testbed import Cluster, Node
 
 DYING_CLIENT = """
 import sys, mcp_v8

@@ -17,7 +17,9 @@ def install(tmp_path):
 
     def install(*packages):
         python = tmp_path / "venv/bin/python"
-        pins = ROOT / "sdk/tests/requirements.txt"
+        pins = tmp_path / "pins.txt"
+        export = ["export", "--project", ROOT / "tests", "--frozen", "--only-group=libraries", "--no-hashes"]
+        pins.write_text(output_of(sys.executable, "-m", "uv", *export))
         output_of(sys.executable, "-m", "venv", "--without-pip", tmp_path / "venv")
         output_of(sys.executable, "-m", "uv", "pip", "install", "--python", python, "-c", pins, "--build-constraints", pins, *packages)
         return lambda code: output_of(python, "-c", code, cwd=tmp_path, env={"PATH": os.defpath})

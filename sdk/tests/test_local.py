@@ -13,7 +13,8 @@ import httpx
 import mcp_v8
 import pytest
 from support import PROGRAM, WAIT_SECS, output_of, process
-from testbed import wait_until
+
+from tests.harness.testbed import wait_until
 
 # The first fork exits normally, and the second outlives the application.
 APPLICATION = """

@@ -11,8 +11,9 @@ import httpx
 import mcp_v8
 import pytest
 from support import PROGRAM, WAIT_SECS, process
-from testbed import wait_until
 from typescript import DENO, NODE
+
+from tests.harness.testbed import wait_until
 
 OPEN_SHOP = """
 const js = await local(input.directory, {binary: input.binary});

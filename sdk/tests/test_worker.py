@@ -9,7 +9,8 @@ import mcp_v8
 import pytest
 from bank import approve_elsewhere
 from support import PROGRAM, WAIT_SECS
-from testbed import Node, wait_until
+
+from tests.harness.testbed import Node, wait_until
 
 
 @contextlib.contextmanager

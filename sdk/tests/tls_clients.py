@@ -16,8 +16,9 @@ import pytest
 from mcp.client import Client
 from mcp.client.sse import sse_client
 from support import PROGRAM, orders, output_of, process
-from testbed import Node, reserve_port
 from typescript import DENO, NODE, Application
+
+from tests.harness.testbed import Node, reserve_port
 
 INCREMENT = "globalThis.count = (globalThis.count ?? 0) + 1"
 # A client that retried for this long would fail its test by the timeout.

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""A rolling upgrade under load: tests/upgrade/run PROGRAM FORMAT
+"""A rolling upgrade under load: python3 -m tests.faults.rolling_upgrade PROGRAM FORMAT
 
 Starts three nodes of the release in ../shared/formats/FORMAT on loopback, and upgrades them one at a time to PROGRAM as
 the manual describes. Meanwhile clients run code and tasks in sessions, and durable programs send POSTs and wait for
@@ -23,10 +22,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import ClassVar
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-import testbed
+from tests.harness import testbed
 
-FORMATS = Path(__file__).resolve().parents[3] / "shared" / "formats"
+FORMATS = testbed.ROOT.parent / "shared" / "formats"
 FIRST_FORMAT_WITH_PACKS = 4
 FIRST_FORMAT_WITH_COMPRESSION = 6
 PATIENCE_SECS = 90

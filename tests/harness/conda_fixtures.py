@@ -1,11 +1,11 @@
-"""Installs pinned programs from conda-forge, once for all suites. Run it with a program's name to print its path."""
+"""Installs pinned programs from conda-forge, once for all suites."""
 
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
-from fixture_cache import CACHE_ROOT, FixtureError, create_once
+from .fixture_cache import CACHE_ROOT, FixtureError, create_once
 
 PACKAGES = {
     "conda": "conda=26.7.3",
@@ -33,7 +33,3 @@ def conda_program(name: str) -> Path:
         subprocess.run(["micromamba", "create", *options, package], check=True, stdout=sys.stderr)
 
     return create_once(CACHE_ROOT / f"conda-{package.replace('=', '-')}", install) / "env/bin" / name
-
-
-if __name__ == "__main__":
-    print(conda_program(sys.argv[1]))

@@ -4,8 +4,8 @@ import os
 import subprocess
 from pathlib import Path
 
-from fixture_cache import CACHE_ROOT, cache_key, create_once
-from pyodide_fixture import PypiWheel, download_from_pypi
+from .fixture_cache import CACHE_ROOT, cache_key, create_once
+from .pyodide_fixture import PypiWheel, download_from_pypi
 
 WHEELS = (
     PypiWheel("defusedxml", "0.7.1", "a352e7e428770286cc899e2542b6cdaedb2b4953ff269a210103ec58f6198a61"),

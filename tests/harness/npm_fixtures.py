@@ -1,12 +1,11 @@
-"""Installs a locked set of npm packages from tests/support/npm, and prints its directory: npm_fixtures.py NAME"""
+"""Installs locked sets of npm packages from tests/harness/npm."""
 
 import json
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
-from fixture_cache import CACHE_ROOT, FixtureError, cache_key, create_once
+from .fixture_cache import CACHE_ROOT, FixtureError, cache_key, create_once
 
 DEFINITIONS = Path(__file__).resolve().parent / "npm"
 # The binaries of esbuild and workerd are optional dependencies, so no install script has to run.
@@ -17,7 +16,7 @@ def check_lock_file(lock_file: Path) -> None:
     """Requires every package to have a hash and no URL, so that any registry can serve it."""
     for location, package in json.loads(lock_file.read_text())["packages"].items():
         if location and ("resolved" in package or not package.get("integrity", "").startswith("sha512-")):
-            raise FixtureError(f"{lock_file}: {location} needs a SHA-512 `integrity` and no `resolved`; see tests/support/README.md")
+            raise FixtureError(f"{lock_file}: {location} needs a SHA-512 `integrity` and no `resolved`; see tests/harness/README.md")
 
 
 def npm_fixture(name: str) -> Path:
@@ -37,12 +36,3 @@ def npm_fixture(name: str) -> Path:
             raise FixtureError(f"`npm ci` failed for the fixture `{name}`; see its output, and check `npm config get registry`")
 
     return create_once(CACHE_ROOT / "npm" / f"{name}-{cache_key(manifest, lock_file)}", install)
-
-
-if __name__ == "__main__":
-    if len(sys.argv) != 2:
-        sys.exit(__doc__)
-    try:
-        print(npm_fixture(sys.argv[1]))
-    except FixtureError as error:
-        sys.exit(str(error))

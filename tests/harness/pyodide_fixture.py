@@ -14,8 +14,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from fixture_cache import CACHE_ROOT, FixtureError, cache_key, create_once
-from npm_fixtures import DEFINITIONS, npm_fixture
+from .fixture_cache import CACHE_ROOT, FixtureError, cache_key, create_once
+from .npm_fixtures import DEFINITIONS, npm_fixture
 
 
 class PypiWheel(NamedTuple):

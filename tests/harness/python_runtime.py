@@ -1,11 +1,10 @@
-"""Provides the test copy of Pyodide, as a directory or from loopback. As a script, it prints the directory."""
+"""Provides the test copy of Pyodide, as a directory or from loopback."""
 
 import base64
 import contextlib
 import hashlib
 import json
 import re
-import sys
 import threading
 from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -13,8 +12,8 @@ from pathlib import Path
 from typing import Self
 from urllib.parse import unquote, urlsplit
 
-from fixture_cache import CACHE_ROOT, FixtureError, create_once
-from pyodide_fixture import PYPI_WHEELS, pyodide_fixture
+from .fixture_cache import CACHE_ROOT, create_once
+from .pyodide_fixture import PYPI_WHEELS, pyodide_fixture
 
 CACHE = CACHE_ROOT / "python"
 SIMPLE_JSON = "application/vnd.pypi.simple.v1+json"
@@ -113,10 +112,3 @@ class _RuntimeHandler(BaseHTTPRequestHandler):
 
     def log_message(self, format: str, *args: object) -> None:
         pass
-
-
-if __name__ == "__main__":
-    try:
-        sys.stdout.write(f"{runtime_directory()}\n")
-    except FixtureError as error:
-        sys.exit(str(error))

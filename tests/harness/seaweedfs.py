@@ -7,8 +7,8 @@ from pathlib import Path
 from urllib.parse import quote
 from xml.etree import ElementTree
 
-from conda_fixtures import conda_program
-from testbed import Process, reserve_port
+from .conda_fixtures import conda_program
+from .testbed import Process, reserve_port
 
 BUCKET = "test-bucket"
 

@@ -6,9 +6,9 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from fixture_cache import ROOT, FixtureError, create_once
-from npm_fixtures import DEFINITIONS, check_lock_file
-from pyodide_fixture import download_wheels
+from .fixture_cache import ROOT, FixtureError, create_once
+from .npm_fixtures import DEFINITIONS, check_lock_file
+from .pyodide_fixture import download_wheels
 
 
 class FixtureTests(unittest.TestCase):

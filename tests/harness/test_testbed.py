@@ -12,26 +12,25 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from testbed import TIMEOUT_SECS, Cluster, Node, Process, recent_logs, reserve_port, wait_until
+from .testbed import ROOT, TIMEOUT_SECS, Cluster, Node, Process, recent_logs, reserve_port, wait_until
 
 PROGRAM = os.environ["PROGRAM"]
-PYTHON_PATH = {"PYTHONPATH": str(Path(__file__).resolve().parent)}
+PYTHON_PATH = {"PYTHONPATH": str(ROOT)}
 PARENT = """
-import pathlib, testbed
+import pathlib
+from tests.harness import testbed
 with testbed.Process("sh", "-c", "echo $$; exec sleep 600", directory=pathlib.Path("child")) as child:
     print(child.first_line(), flush=True)
     child.process.wait()
 """
 FAILING_SUITE = """
-import pathlib, sys, testbed, unittest, unittest_runner
+import unittest
+from tests.harness import testbed
 class Test(unittest.TestCase):
     def test_fails(self):
+        self.enterContext(testbed.Process("sh", "-c", "echo the cause; exec sleep 600")).first_line()
         with self.subTest("a case"):
             self.fail()
-if __name__ == "__main__":
-    with testbed.Process("sh", "-c", "echo the cause; exec sleep 600") as server:
-        server.first_line()
-        unittest_runner.run_tests(pathlib.Path(__file__).parent, sys.argv[1:])
 """
 
 
@@ -76,7 +75,8 @@ class TestbedTest(unittest.TestCase):
     def test_runner_fails_with_the_logs_or_without_tests(self) -> None:
         suite = Path(self.enterContext(tempfile.TemporaryDirectory()), "test_failing.py")
         suite.write_text(FAILING_SUITE)
-        for pattern, expected in ("test_fails", "log of sh\nthe cause"), ("missing", "Ran 0 tests"):
-            done = subprocess.run([sys.executable, suite, "-k", pattern], env=os.environ | PYTHON_PATH, capture_output=True, text=True)
-            self.assertEqual(done.returncode, 1)
-            self.assertIn(expected, done.stderr)
+        command = [sys.executable, "-m", "pytest", "-p", "tests.conftest", "--config-file", str(ROOT / "tests/pyproject.toml"), str(suite)]
+        for pattern, status, expected in ("test_fails", 1, "log of sh\nthe cause"), ("missing", 5, "0 selected"):
+            done = subprocess.run([*command, f"--match={pattern}"], env=os.environ | PYTHON_PATH, capture_output=True, text=True)
+            self.assertEqual(done.returncode, status)
+            self.assertIn(expected, done.stdout)

@@ -185,11 +185,12 @@ class Process:
 
 
 class ScriptedModel(Process):
-    """The language model of tests/models/standin.py. A node with `node_environment` uses it as Anthropic's API."""
+    """The language model of tests/harness/model_server/standin.py. A node with `node_environment` uses it as Anthropic's API."""
 
     def __init__(self, *flags: Argument) -> None:
         port = reserve_port()
-        super().__init__(sys.executable, ROOT / "tests/models/standin.py", f"--port={port}", *flags, name="the scripted model")
+        script = ROOT / "tests/harness/model_server/standin.py"
+        super().__init__(sys.executable, script, f"--port={port}", *flags, name="the scripted model")
         self.url = f"http://127.0.0.1:{port}"
         self.node_environment = {"ANTHROPIC_BASE_URL": self.url, "ANTHROPIC_API_KEY": "stand-in-key"}
 

@@ -1,13 +1,23 @@
 """Reads catalog.toml, the list of test suites."""
 
+import re
+import shlex
 import tomllib
 from collections.abc import Sequence
 from dataclasses import dataclass
-from pathlib import Path
+from fnmatch import fnmatch
+from pathlib import Path, PurePath
 
 ROOT = Path(__file__).resolve().parents[2]
 FIRST_TIER = "first"
+PYTEST_GROUP = "pytest"
 SCHEDULES = ("parallel", "alone", "during-build")
+
+
+def main_file(module: str) -> str:
+    """The file that `python3 -m MODULE` runs."""
+    path = module.replace(".", "/")
+    return f"{path}/__main__.py" if (ROOT / path).is_dir() else f"{path}.py"
 
 
 @dataclass(frozen=True)
@@ -16,15 +26,17 @@ class Suite:
     covers: str
     # Bash code, run at the top of the repository. "$@" holds the filters and the arguments after `--`, and
     # TARGET_DIRECTORY names Cargo's target directory.
-    command: str
-    # The arguments that pass one filter, `{}`, to the command. Empty if the suite cannot select tests.
+    command: str = ""
+    # The arguments that pass one filter, `{}`, to the command. Empty if the command cannot select tests.
     filter: str = ""
+    # The directories, files or test ids that pytest runs after the command. pytest then gets the filters and arguments.
+    tests: Sequence[str] = ()
     # Keys of [binaries]. Each becomes a variable with the binary's path.
     binaries: Sequence[str] = ("PROGRAM",)
     # Keys of [prerequisites].
     needs: Sequence[str] = ()
-    # Requirements files. The variable PYTHON names an interpreter that has these packages.
-    requirements: Sequence[str] = ()
+    # A dependency group in tests/pyproject.toml. The variable PYTHON names an interpreter that has its packages and pytest.
+    group: str = ""
     # Patterns of the test files that the command runs without naming them.
     files: Sequence[str] = ()
     # A key of [parts]: the first tier, or a part of the full tier.
@@ -38,6 +50,32 @@ class Suite:
     def timeout_secs(self) -> int:
         """After this time, CI considers the suite hung."""
         return 900 + 3 * self.budget_secs
+
+    @property
+    def script(self) -> str:
+        """The Bash code that runs the whole suite."""
+        return f'{self.command}\n"$PYTHON" -m pytest {shlex.join(self.tests)} "$@"' if self.tests else self.command
+
+    @property
+    def filter_template(self) -> str:
+        return "--match={}" if self.tests else self.filter
+
+    @property
+    def python_group(self) -> str:
+        """Empty if the suite needs no Python environment."""
+        return self.group or (PYTEST_GROUP if self.tests else "")
+
+    @property
+    def programs(self) -> list[str]:
+        """The test files that the command names, as paths or as Python modules."""
+        modules = re.findall(r"-m (tests\.[\w.]+)", self.command)
+        return [*re.findall(r"\b(?:sdk/)?tests/[\w./-]+", self.command), *map(main_file, modules)]
+
+    def runs(self, file: str) -> bool:
+        """Whether the suite runs the whole file."""
+        path = PurePath(file)
+        is_collected = path.match("test_*.py") and any(path.is_relative_to(selection) for selection in self.tests)
+        return is_collected or any(fnmatch(file, pattern) for pattern in (*self.programs, *self.files))
 
 
 @dataclass(frozen=True)
@@ -66,3 +104,4 @@ PREREQUISITES: dict[str, Prerequisite] = {name: Prerequisite(**fields) for name,
 PARTS: dict[str, str] = _tables["parts"]
 FIRST_TIER_BUDGET_SECS: int = _tables["first_tier_budget_secs"]
 HELPERS: list[str] = _tables["helpers"]
+DEPENDENCY_GROUPS: dict[str, list[str]] = tomllib.loads((ROOT / "tests/pyproject.toml").read_text())["dependency-groups"]

@@ -14,36 +14,58 @@ from pathlib import Path, PurePath
 
 import compatibility
 import rust_sources
-from catalog import BINARIES, FIRST_TIER, FIRST_TIER_BUDGET_SECS, HELPERS, PARTS, PREREQUISITES, ROOT, SCHEDULES, SUITES, Suite
+from catalog import (
+    BINARIES,
+    DEPENDENCY_GROUPS,
+    FIRST_TIER,
+    FIRST_TIER_BUDGET_SECS,
+    HELPERS,
+    PARTS,
+    PREREQUISITES,
+    ROOT,
+    SCHEDULES,
+    SUITES,
+    Suite,
+)
 
 README = ROOT / "tests/README.md"
 TABLES_MARKER = "<!-- `make docs` writes the rest of this page from suites/catalog.toml. -->\n"
-
-
-def patterns_of(suite: Suite) -> list[str]:
-    return [*re.findall(r"\b(?:sdk/)?tests/[\w./-]+", suite.command), *suite.files]
+# Each entry of these directories belongs to its own suites.
+CATEGORIES = ("product", "interop", "faults", "deploy")
+PROJECT_FILES = [f"tests/{name}" for name in ("README.md", "pyproject.toml", "uv.lock", "conftest.py", "__init__.py")]
+PROJECT_FILES += [f"tests/{category}/__init__.py" for category in CATEGORIES]
 
 
 def suites_of(file: str) -> list[Suite]:
-    return [suite for suite in SUITES.values() if any(fnmatch(file, pattern) for pattern in patterns_of(suite))]
+    return [suite for suite in SUITES.values() if suite.runs(file)]
 
 
 def is_test(path: Path) -> bool:
-    return os.access(path, os.X_OK) or any(path.match(pattern) for pattern in ("run", "test_*.py", "*.test.*js"))
+    if os.access(path, os.X_OK) or any(path.match(pattern) for pattern in ("run", "__main__.py", "test_*.py", "*.test.*js")):
+        return True
+    return path.suffix == ".py" and path.exists() and '\nif __name__ == "__main__":' in path.read_text()
+
+
+def area(file: str) -> tuple[str, ...]:
+    """The directory or single file that at least one suite must cover."""
+    parts = PurePath(file).parts
+    return parts[:3] if parts[1] in CATEGORIES else parts[:2]
 
 
 def catalog_problems(files: list[str]) -> Iterator[str]:
-    def area(file: str) -> tuple[str, ...]:
-        return Path(file).parts[:2]
-
-    listed_areas = {area(file) for file in files if suites_of(file)} | {("tests", "README.md"), ("tests", "RESULTS.md")}
+    listed_areas = {area(file) for file in files if suites_of(file)} | set(map(area, PROJECT_FILES))
     for file in files:
-        if (is_test(ROOT / file) or area(file) not in listed_areas) and file not in HELPERS and not suites_of(file):
+        is_helper = any(fnmatch(file, pattern) for pattern in HELPERS)
+        if (is_test(ROOT / file) or area(file) not in listed_areas) and not is_helper and not suites_of(file):
             yield f"no suite runs {file}: add it to tests/suites/catalog.toml"
     for suite in SUITES.values():
-        for pattern in *patterns_of(suite), *suite.requirements:
+        if not suite.script or (suite.tests and (suite.filter or '"$@"' in suite.command)):
+            yield f"the suite {suite.name} needs a `command` or `tests`; with `tests`, only pytest takes filters and arguments"
+        for pattern in *suite.programs, *suite.files, *(selection.partition("::")[0] for selection in suite.tests):
             if not any(ROOT.glob(pattern)):
                 yield f"the suite {suite.name} names {pattern}, which does not exist"
+        if suite.group and suite.group not in DEPENDENCY_GROUPS:
+            yield f"the suite {suite.name} needs the group {suite.group}, which tests/pyproject.toml does not define"
         for name in (set(suite.needs) - set(PREREQUISITES)) | (set(suite.binaries) - set(BINARIES)):
             yield f"the suite {suite.name} needs {name}, which the catalog does not define"
 
@@ -74,8 +96,12 @@ def tables() -> str:
 
 
 def entry_point(suite: Suite) -> str:
-    """The last script or directory that a suite's command names."""
-    paths: list[str] = re.findall(r"(?:\.ci|bench|scripts|sdk|tests)/[\w./-]+", suite.command)
+    """A suite's tests, or the last script or directory that its command names."""
+    if suite.tests:
+        return os.path.commonpath([selection.partition("::")[0] for selection in suite.tests])
+    if suite.programs:
+        return suite.programs[-1].removesuffix("/__main__.py")
+    paths: list[str] = re.findall(r"(?:\.ci|bench|scripts)/[\w./-]+", suite.command)
     return paths[-1] if paths else "tests/suites/catalog.toml"
 
 
@@ -89,7 +115,7 @@ def repository_test_files() -> list[str]:
 
 
 def compatibility_problems() -> Iterator[str]:
-    files = repository_files("*requirements.txt", "tests/support/npm/*/package.json", "tests/*/versions.json", "*/conda_fixtures.py")
+    files = repository_files("tests/uv.lock", "tests/harness/npm/*/package.json", "tests/*/versions.json", "*/conda_fixtures.py")
     pins = "\n".join((ROOT / file).read_text() for file in files)
     for problem in compatibility.problems((ROOT / "docs/compatibility.md").read_text(), SUITES, pins):
         yield f"docs/compatibility.md: {problem}"

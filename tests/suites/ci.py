@@ -27,7 +27,7 @@ scripts/test --prerequisites"""
 # The script in ../shared builds substitutes for the base images, for machines that reach no registry.
 PREPARE_IMAGES = """script=../shared/docker/base-images.sh
 [[ ! -x $script ]] || "$script" debian:bookworm-slim haproxy:3.2=haproxy
-tests/container/packages --prepare"""
+tests/deploy/containers/packages --prepare"""
 
 
 def git(*arguments: str, root: Path = ROOT) -> bytes:

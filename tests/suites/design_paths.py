@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the design documents and the maps of the code against the tree: tests/design_paths.py
+"""Checks the design documents and the maps of the code against the tree: tests/suites/design_paths.py
 
 * The files and Rust paths in the design documents exist. A path in backticks may omit leading directories or modules.
   Paths into dependencies are not checked.
@@ -16,7 +16,7 @@ import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 DOCUMENTS = {"ARCHITECTURE.md", "CONTRIBUTING.md", "DESIGN.md"}
 RUST_PATH = re.compile(r"[a-z_][a-z_0-9]*(::\w+)+")
 FILE_PATH = re.compile(r"\.?\w[\w./-]*")

@@ -1,16 +1,20 @@
-"""Creates what a suite needs: Debian packages, a Python environment and binaries."""
+"""Creates what a suite needs: Debian packages, a Python environment and binaries.
+
+As a script, it prints an interpreter that has a dependency group of tests/pyproject.toml: environment.py GROUP
+"""
 
 import fcntl
+import hashlib
 import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
 
-from catalog import BINARIES, PREREQUISITES, ROOT, Suite
+from catalog import BINARIES, DEPENDENCY_GROUPS, PREREQUISITES, PYTEST_GROUP, ROOT, Suite
 
 
 class SetupError(Exception):
@@ -48,7 +52,7 @@ def is_met(prerequisite: str) -> bool:
 
 
 def install_prerequisites(suite: Suite) -> None:
-    needs = [*suite.needs, *(["python3-venv"] if suite.requirements else [])]
+    needs = [*suite.needs, *(["python3-venv"] if suite.python_group else [])]
     missing = {name: PREREQUISITES[name] for name in needs if not is_met(name)}
     if advice := [f"{name} ({prerequisite.remedy})" for name, prerequisite in missing.items() if not prerequisite.package]:
         raise SetupError(f"it needs {' and '.join(advice)}")
@@ -57,28 +61,37 @@ def install_prerequisites(suite: Suite) -> None:
 
 
 def install_uv() -> Path:
-    """uv installs the agent frameworks in seconds, where pip takes minutes."""
-    with locked_directory("uv") as directory:
+    """uv reads uv.lock, and installs the agent frameworks in seconds, where pip takes minutes."""
+    [requirement] = DEPENDENCY_GROUPS["uv"]
+    with locked_directory(requirement.replace("==", "-").replace(".", "-")) as directory:
         if not (directory / "bin/uv").exists():
-            options = ["--quiet", "--disable-pip-version-check", "--constraint", "sdk/tests/requirements.txt"]
             run("create a Python environment", sys.executable, "-m", "venv", "--clear", directory)
-            run("install uv", directory / "bin/pip", "install", *options, "uv")
+            run("install uv", directory / "bin/pip", "install", "--quiet", "--disable-pip-version-check", requirement)
         return directory / "bin/uv"
 
 
-def python_with(requirements: Sequence[str]) -> Path:
-    """Returns an interpreter that has the packages in the files. A later file overrides the versions of an earlier one."""
-    if not requirements:
-        return Path(sys.executable)
-    pins = sys.version + "".join((ROOT / file).read_text() for file in requirements)
-    with locked_directory(requirements[-1].removesuffix(".txt").replace("/", "-")) as directory:
+def export_requirements(group: str, file: Path) -> None:
+    """Writes the locked versions and hashes of a group and of pytest. Unlike `uv sync`, this lets a mirror serve them."""
+    options = ["--project=tests", f"--python={sys.executable}", "--locked", "--offline", "--no-config", "--quiet"]
+    selection = [f"--only-group={group}", f"--only-group={PYTEST_GROUP}", f"--output-file={file}"]
+    # With the user's package index, uv would consider the lock file outdated.
+    variables = {name: value for name, value in os.environ.items() if not name.startswith("UV_")}
+    if subprocess.run([str(install_uv()), "export", *options, *selection], cwd=ROOT, env=variables, check=False).returncode:
+        raise SetupError(f"failed to read the group {group} from tests/uv.lock; after changing a dependency, run `uv lock --project tests`")
+
+
+def python_with(group: str) -> Path:
+    """Returns an interpreter that has pytest and a dependency group of tests/pyproject.toml."""
+    pins = sys.version + "".join(hashlib.sha256((ROOT / "tests" / file).read_bytes()).hexdigest() for file in ("pyproject.toml", "uv.lock"))
+    with locked_directory(f"venv-{group}") as directory:
         python = directory / "bin/python"
         stamp = directory / "installed"
         if not stamp.exists() or stamp.read_text() != pins:
+            print(f"Installing the Python packages of the group {group}", file=sys.stderr)
             run("create a Python environment", sys.executable, "-m", "venv", "--clear", "--without-pip", directory)
-            for file in requirements:
-                print(f"Installing {file}", flush=True)
-                run(f"install {file}", install_uv(), "pip", "install", "--quiet", "--python", python, "--requirements", file)
+            requirements = directory / "requirements.txt"
+            export_requirements(group, requirements)
+            run(f"install the group {group}", install_uv(), "pip", "sync", "--quiet", "--python", python, requirements)
             stamp.write_text(pins)
         return python
 
@@ -102,8 +115,17 @@ def variables(suite: Suite) -> dict[str, str]:
     """Returns the environment of a suite's command."""
     paths = {name: binary(name) for name in suite.binaries} | {"TARGET_DIRECTORY": target_directory()}
     # V8's build script also reads PYTHON, so setting it for the Rust tests would rebuild the worker.
-    if suite.requirements:
-        paths["PYTHON"] = python_with(suite.requirements)
+    if suite.python_group:
+        paths["PYTHON"] = python_with(suite.python_group)
     # By default, a debug build compares a session's whole memory after every run, which only the Rust tests need.
     defaults = {"MCP_V8_VERIFY_STATES": "false"} if suite.binaries else {}
     return defaults | dict(os.environ) | {name: str(path) for name, path in paths.items()}
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2 or sys.argv[1] not in DEPENDENCY_GROUPS:
+        sys.exit(f"{__doc__}\nThe groups are: {', '.join(DEPENDENCY_GROUPS)}")
+    try:
+        print(python_with(sys.argv[1]))
+    except SetupError as error:
+        sys.exit(f"error: {error}")

@@ -42,9 +42,9 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     options = parser.parse_intermixed_args(arguments[:end])
     options.extra = arguments[end + 1 :]
     for suite in options.suites:
-        if options.filters and not suite.filter:
+        if options.filters and not suite.filter_template:
             parser.error(f"the suite {suite.name} takes no filter; to run several suites, separate their names with commas")
-        if options.extra and '"$@"' not in suite.command:
+        if options.extra and '"$@"' not in suite.script:
             parser.error(f"the suite {suite.name} takes no arguments")
     return options
 
@@ -53,14 +53,15 @@ def passes(suite: Suite, options: argparse.Namespace) -> bool:
     try:
         environment.install_prerequisites(suite)
         if options.prerequisites:
-            environment.python_with(suite.requirements)
+            if suite.python_group:
+                environment.python_with(suite.python_group)
             return True
         variables = environment.variables(suite)
     except environment.SetupError as error:
         print(f"error: cannot run the suite {suite.name}: {error}", file=sys.stderr)
         return False
-    filters = [word.format(text) for text in options.filters for word in suite.filter.split()]
-    command = ["bash", "-euo", "pipefail", "-c", suite.command, suite.name, *filters, *options.extra]
+    filters = [word.format(text) for text in options.filters for word in suite.filter_template.split()]
+    command = ["bash", "-euo", "pipefail", "-c", suite.script, suite.name, *filters, *options.extra]
     # A stop signal during the start would skip the wait below, so it is held until then.
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
 

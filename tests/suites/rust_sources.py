@@ -42,7 +42,7 @@ def problems(sources: Mapping[PurePath, str], roots: Sequence[PurePath]) -> Iter
             yield f"no tier runs the tests in {file}: declare its module in a target that does not set `test = false`"
         for attribute in re.findall(r"^\s*#\[(?:cfg_attr\(.*, *)?ignore\b.*", text, re.M):
             script = re.search(r"tests/[\w/-]+", attribute)
-            if not script or not any(script[0] in suite.command for suite in SUITES.values()):
+            if not script or not any(script[0] in program for suite in SUITES.values() for program in suite.programs):
                 yield f"no tier runs an ignored test in {file}: name its suite's script as the reason, or use rust_tiers.txt"
         opening_fences = re.findall(r"^\s*//[/!] *```(\w*)", text, re.M)[::2]
         if {"", "rust", "no_run", "should_panic", "compile_fail"} & set(opening_fences):

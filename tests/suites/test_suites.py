@@ -20,7 +20,17 @@ def entry_point(*arguments, **variables):
 
 class Checks(unittest.TestCase):
     def test_an_unlisted_suite_is_found(self):
-        for file in "tests/new/anything.py", "tests/single.py", "tests/node/new/run", "tests/mcp/test_new.py", "tests/cli/a.test.mjs":
+        for file in (
+            "tests/new/anything.py",
+            "tests/single.py",
+            "tests/node/new/run",
+            "tests/mcp/test_new.py",
+            "tests/product/terminal/a.test.mjs",
+            "tests/product/new/anything.py",
+            "tests/faults/single.py",
+            "tests/interop/counterparts/test_new.py",
+            "tests/interop/models/new/__main__.py",
+        ):
             [problem] = check.catalog_problems([*check.repository_test_files(), file])
             self.assertIn(file, problem)
 
@@ -58,9 +68,10 @@ class Checks(unittest.TestCase):
 
         this_file = "tests/suites/test_suites.py"
         self.assertEqual(problems(f"`module::holds`, `{this_file}::test_a_guarantee_needs_an_existing_test`"), [])
-        for cell in "", "holds", "`holds`", "`module::holds`, `module::gone`", f"`{this_file}::test_gone`", "`tests/api/run::main`":
+        not_a_test = "`tests/interop/models/llama.py::main`"
+        for cell in "", "holds", "`holds`", "`module::holds`, `module::gone`", f"`{this_file}::test_gone`", not_a_test:
             self.assertEqual(len(problems(cell)), 1, cell)
-        self.assertEqual(len(problems("`tests/console/test_pages.py::test_home`")), 1, "a test of the full tier")
+        self.assertEqual(len(problems("`tests/product/console/test_pages.py::test_home`")), 1, "a test of the full tier")
         self.assertTrue(list(guarantees.problems("# Guarantees", set())))
 
 

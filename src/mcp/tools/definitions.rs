@@ -247,7 +247,7 @@ mod tests {
     use super::*;
     use common::config::{HostEntry, Mount, NetConfig, NetRule, SecretConfig, SecretSource};
 
-    /// Size budget of `tools/list`, which a client may send to the model on every turn. `tests/api/run`
+    /// Size budget of `tools/list`, which a client may send to the model on every turn. `tests/interop/openapi`
     /// counts its tokens.
     const LIST_BYTES_MAX: usize = 16_000;
 

@@ -7,8 +7,10 @@ from pathlib import Path
 
 from docker.utils.build import Pattern, PatternMatcher
 from docker.utils.fnmatch import fnmatchcase
-from dockerfile import Instruction
-from testbed import ROOT
+
+from tests.harness.testbed import ROOT
+
+from .dockerfile import Instruction
 
 
 class CaseSensitivePattern(Pattern):

@@ -9,9 +9,10 @@ from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
 
-from commands import output
-from dockerfile import Instruction
-from testbed import ROOT
+from tests.harness.testbed import ROOT
+
+from .commands import output
+from .dockerfile import Instruction
 
 # A build under Clippy and a release build in a clone record these, but the image's build does not need them.
 OPTIONAL_INPUTS = {"clippy.toml", ".git"}

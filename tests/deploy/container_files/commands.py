@@ -2,7 +2,7 @@
 
 import subprocess
 
-from testbed import TIMEOUT_SECS, Argument
+from tests.harness.testbed import TIMEOUT_SECS, Argument
 
 
 def run(*command: Argument, **options) -> subprocess.CompletedProcess[str]:

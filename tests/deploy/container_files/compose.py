@@ -4,8 +4,9 @@ import json
 import os
 import secrets
 
-from commands import run
-from testbed import ROOT
+from tests.harness.testbed import ROOT
+
+from .commands import run
 
 
 def resolve(*names: str, env_file: str = os.devnull, has_secret: bool = True) -> dict[str, dict]:

@@ -5,16 +5,17 @@ import os
 import signal
 from pathlib import Path
 
-from commands import output, run
-from image import Image, sandbox
-from network import NAMESERVER, Network
-from testbed import Argument, Process
+from tests.harness.testbed import Argument, Process
+
+from .commands import output, run
+from .image import Image, sandbox
+from .network import NAMESERVER, Network
 
 APPLIED_ATTRIBUTES = {
     *("build", "cap_drop", "command", "entrypoint", "environment", "healthcheck", "hostname", "image", "ports", "read_only"),
     *("stop_signal", "tmpfs", "volumes"),
 }
-# These take effect only with an engine, in tests/container. Bubblewrap always sets no-new-privileges.
+# These take effect only with an engine, in tests/deploy/containers. Bubblewrap always sets no-new-privileges.
 ENGINE_ATTRIBUTES = {
     *("depends_on", "logging", "mem_limit", "networks", "pids_limit", "pull_policy", "restart", "security_opt", "stop_grace_period"),
 }

@@ -5,12 +5,13 @@ import os
 import tempfile
 from pathlib import Path
 
-from commands import output, run
-from container import Container
-from dockerfile import Instruction, stage
-from image import Image
-from network import GATEWAY, Network
-from testbed import ROOT, TIMEOUT_SECS
+from tests.harness.testbed import ROOT, TIMEOUT_SECS
+
+from .commands import output, run
+from .container import Container
+from .dockerfile import Instruction, stage
+from .image import Image
+from .network import GATEWAY, Network
 
 
 def starts_by_default(service: dict) -> bool:

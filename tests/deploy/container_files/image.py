@@ -5,9 +5,10 @@ import os
 import shlex
 from pathlib import Path
 
-from commands import output
-from dockerfile import Instruction
-from testbed import Argument
+from tests.harness.testbed import Argument
+
+from .commands import output
+from .dockerfile import Instruction
 
 HOST_PATHS = ("/bin", "/sbin", "/lib", "/lib64", "/usr/bin", "/usr/sbin", "/usr/lib", "/usr/lib64", "/usr/share", "/etc/ssl/certs")
 

@@ -4,8 +4,9 @@ import contextlib
 from collections.abc import Iterable
 from pathlib import Path
 
-from commands import output
-from testbed import Process
+from tests.harness.testbed import Process
+
+from .commands import output
 
 # The address of Docker's embedded DNS server, which deploy/haproxy.cfg names.
 NAMESERVER = "127.0.0.11"

@@ -8,11 +8,12 @@ import unittest
 from collections.abc import Iterable
 from pathlib import Path
 
-from build_context import context_files, copied_files, missing_inputs
-from build_inputs import compiler_inputs, manifest_inputs, recorded_inputs, repository_files, script_inputs
-from commands import output
-from dockerfile import stage
-from testbed import ROOT
+from tests.harness.testbed import ROOT
+
+from .build_context import context_files, copied_files, missing_inputs
+from .build_inputs import compiler_inputs, manifest_inputs, recorded_inputs, repository_files, script_inputs
+from .commands import output
+from .dockerfile import stage
 
 DOCKERFILE = (ROOT / "Dockerfile").read_text()
 DOCKERIGNORE = (ROOT / ".dockerignore").read_text()

@@ -4,10 +4,11 @@ import os
 import re
 import unittest
 
-from commands import output
-from compose import resolve
-from dockerfile import stage
-from testbed import ROOT
+from tests.harness.testbed import ROOT
+
+from .commands import output
+from .compose import resolve
+from .dockerfile import stage
 
 CLUSTERS = ("cluster-stateful", "cluster-stateless")
 COMBINATIONS = [

@@ -5,9 +5,10 @@ import functools
 import re
 import unittest
 
-from compose import resolve
-from deployment import Deployment
-from testbed import RELAXED_TIMING
+from tests.harness.testbed import RELAXED_TIMING
+
+from .compose import resolve
+from .deployment import Deployment
 
 FIRST_RUN = ("--session", "story", 'const names = ["Ada", "Grace", "Edsger"].values(); names.next().value')
 NEXT_RUN = ("--session", "story", "names.next().value")

@@ -1,5 +1,5 @@
 # What the trials of the image share; they source it. Each has a name of its own for all that it starts.
-cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 image=mcp-v8:latest
 run=mcp-v8-test-$$
 work=$(mktemp -d)

@@ -16,5 +16,5 @@ services:
     command: ["haproxy", "-W", "-db", "-f", "/haproxy.cfg"]
     network_mode: "service:s3"
     volumes:
-      - ./tests/container/tls.cfg:/haproxy.cfg:ro
+      - ./tests/deploy/containers/tls.cfg:/haproxy.cfg:ro
       - "${S3_CERTIFICATE}:/certificate:ro"

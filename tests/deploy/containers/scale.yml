@@ -1,4 +1,4 @@
-# An overlay for tests/container/scale. Nine nodes share one machine, so their timeouts are longer.
+# An overlay for tests/deploy/containers/scale. Nine nodes share one machine, so their timeouts are longer.
 x-node: &node
   image: "${MCP_V8_IMAGE}"
   # The names of stopped containers are not looked up outside the test's network.

@@ -1,5 +1,6 @@
-#!/usr/bin/env python3
-"""Uses a binary through its commands and HTTP API, with patience for emulation: product.py PROGRAM DIRECTORY CHECK…
+"""Uses a binary through its commands and HTTP API, with patience for emulation.
+
+    python3 -m tests.deploy.emulated.product PROGRAM DIRECTORY CHECK…
 
 `create` leaves a session in DIRECTORY, and `migrate` takes it over on a machine of the other architecture.
 `python` needs Pyodide's files in DIRECTORY/pyodide.
@@ -19,11 +20,8 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-from testbed import Node, reserve_port, wait_until
-
-from documentation import BLOCK, ROOT, matches
+from tests.documentation import BLOCK, ROOT, matches
+from tests.harness.testbed import Node, reserve_port, wait_until
 
 PROGRAM, SHARED, *CHECKS = sys.argv[1:]
 TIMEOUT_SECS = 900

@@ -13,10 +13,11 @@ import unittest
 from pathlib import Path
 from typing import Any
 
-from conda_fixtures import conda_program
-from fixture_cache import ROOT
-from npm_fixtures import npm_fixture
-from registry import Registry
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.fixture_cache import ROOT
+from tests.harness.npm_fixtures import npm_fixture
+
+from .registry import Registry
 
 APPLICATION = Path(__file__).resolve().parent / "application"
 MANIFEST = json.loads((ROOT / "sdk/typescript/package.json").read_text())

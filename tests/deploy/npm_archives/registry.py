@@ -9,7 +9,7 @@ import tarfile
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import unquote
 
-from npm_fixtures import npm_fixture
+from tests.harness.npm_fixtures import npm_fixture
 
 COMPILER = npm_fixture("typescript") / "node_modules/typescript"
 

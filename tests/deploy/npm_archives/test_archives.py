@@ -4,8 +4,8 @@ import json
 import shutil
 import tarfile
 
-from project import BUNDLERS, CLIENT, CPU, FRAMEWORKS, LAUNCHER, SERVER, ProjectTestCase, archive, pack
-from registry import COMPILER
+from .project import BUNDLERS, CLIENT, CPU, FRAMEWORKS, LAUNCHER, SERVER, ProjectTestCase, archive, pack
+from .registry import COMPILER
 
 
 class ArchiveTests(ProjectTestCase):

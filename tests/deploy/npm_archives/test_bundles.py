@@ -6,8 +6,9 @@ import shutil
 import subprocess
 from urllib.request import ProxyHandler, build_opener
 
-from project import BUNDLERS, CLIENT, SERVER, WAIT_SECS, ProjectTestCase
-from testbed import reserve_port, wait_until
+from tests.harness.testbed import reserve_port, wait_until
+
+from .project import BUNDLERS, CLIENT, SERVER, WAIT_SECS, ProjectTestCase
 
 ESBUILD = ["esbuild", "--bundle", "--log-level=warning"]
 NEXT = ["node", "node_modules/next/dist/bin/next"]

@@ -3,7 +3,7 @@
 import signal
 from pathlib import Path
 
-from project import LAUNCHER, MCP_SDK, SERVER, WAIT_SECS, ProjectTestCase, archive
+from .project import LAUNCHER, MCP_SDK, SERVER, WAIT_SECS, ProjectTestCase, archive
 
 
 class LauncherTests(ProjectTestCase):

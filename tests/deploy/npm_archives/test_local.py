@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from project import CLIENT, LAUNCHER, SERVER, ProjectTestCase
+from .project import CLIENT, LAUNCHER, SERVER, ProjectTestCase
 
 
 class LocalTests(ProjectTestCase):

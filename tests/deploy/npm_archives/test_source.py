@@ -3,7 +3,7 @@
 import shutil
 import subprocess
 
-from project import BUNDLERS, CLIENT, ROOT, SERVER, ProjectTestCase
+from .project import BUNDLERS, CLIENT, ROOT, SERVER, ProjectTestCase
 
 
 class SourceTests(ProjectTestCase):

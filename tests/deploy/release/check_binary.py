@@ -1,18 +1,15 @@
-#!/usr/bin/env python3
 """Checks a binary as a user runs it: a session across restarts, and Python with its public downloads."""
 
 import argparse
 import contextlib
 import json
 import re
-import sys
 import tempfile
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-from pyodide_fixture import PypiWheel, download_from_pypi
-from python_runtime import RuntimeServer
-from testbed import Node
+from tests.harness.pyodide_fixture import PypiWheel, download_from_pypi
+from tests.harness.python_runtime import RuntimeServer
+from tests.harness.testbed import Node
 
 TEMPLATE_TIMEOUT_SECS = 900
 # This package is not in Pyodide's lock file, so it must come from the index.

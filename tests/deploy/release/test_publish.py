@@ -7,7 +7,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
-PUBLISH = Path(__file__).resolve().parents[2] / "packaging/publish"
+from tests.harness.testbed import ROOT
+
+PUBLISH = ROOT / "packaging/publish"
 IMAGE = "ghcr.io/owner/repo"
 DIGEST = "sha256:" + "a" * 64
 MOCK = f"""#!/bin/sh

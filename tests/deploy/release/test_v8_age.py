@@ -8,7 +8,8 @@ import tempfile
 import unittest
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.harness.testbed import ROOT
+
 MAJOR = int(re.search(r'^v8 = "=(\d+)', (ROOT / "worker/Cargo.toml").read_text(), re.M)[1])
 
 

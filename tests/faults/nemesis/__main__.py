@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Injects faults into a real cluster, and checks what its clients observed. See README.md in this directory.
+"""Injects faults into a real cluster, and checks what its clients observed. See tests/faults/nemesis/README.md.
 
 Exit codes: 0 passed, 1 anomaly, 2 error in the harness or its arguments, 3 only timeouts.
 """
@@ -14,17 +13,17 @@ import threading
 from collections.abc import Collection
 from pathlib import Path
 
-from falsify import self_test
-from faults import FAULTS
-from harness import SCENARIOS, WORKLOADS, Harness
-from history import History
-from maintenance.cluster import ManagedCluster
-from maintenance.operations import OPERATIONS, Operator
-from nodes import Cluster
-from options import Options
-from production.cluster import ProductionCluster
-from production.operations import PRODUCTION_OPERATIONS, ProductionOperator
-from report import Report
+from .falsify import self_test
+from .faults import FAULTS
+from .harness import SCENARIOS, WORKLOADS, Harness
+from .history import History
+from .maintenance.cluster import ManagedCluster
+from .maintenance.operations import OPERATIONS, Operator
+from .nodes import Cluster
+from .options import Options
+from .production.cluster import ProductionCluster
+from .production.operations import PRODUCTION_OPERATIONS, ProductionOperator
+from .report import Report
 
 
 def absolute_path(text: str) -> Path:
@@ -32,7 +31,7 @@ def absolute_path(text: str) -> Path:
 
 
 def argument_parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(f"python3 -m {__package__}", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add = parser.add_argument
 
     def add_list(flag: str, names: Collection[str], separators: str = ",", note: str = "") -> None:

@@ -4,7 +4,7 @@ import itertools
 import math
 from dataclasses import dataclass
 
-from history import History, by_name, of_kind
+from .history import History, by_name, of_kind
 
 
 @dataclass

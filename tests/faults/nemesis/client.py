@@ -6,7 +6,7 @@ import json
 from dataclasses import dataclass
 from functools import cached_property
 
-from history import Json, Outcome
+from .history import Json, Outcome
 
 NOT_SENT = 0
 NO_ANSWER = -1

@@ -3,11 +3,11 @@
 from dataclasses import replace
 from typing import Any
 
-from history import Json, Operation
-from maintenance.checks import STATELESS
-from report import category, find_anomalies
-from workloads.agents import INTERRUPTED, AgentState
-from workloads.projects import Snapshot, original_text
+from .history import Json, Operation
+from .maintenance.checks import STATELESS
+from .report import category, find_anomalies
+from .workloads.agents import INTERRUPTED, AgentState
+from .workloads.projects import Snapshot, original_text
 
 
 def edited(path: str, *authors: str) -> str:

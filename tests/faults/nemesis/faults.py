@@ -8,13 +8,12 @@ import time
 from collections.abc import Iterator
 from random import Random
 
-import network
-import slow_links
-from availability import FaultWindow, recovery_secs
-from history import History
-from nodes import RAFT_PORT, Cluster, Node
-from timing import LivenessError, join, now, poll, sleep_until, spawn
-from workloads.lists import Lists
+from . import network, slow_links
+from .availability import FaultWindow, recovery_secs
+from .history import History
+from .nodes import RAFT_PORT, Cluster, Node
+from .timing import LivenessError, join, now, poll, sleep_until, spawn
+from .workloads.lists import Lists
 
 DROP = "drop"
 RESET = "meta l4proto tcp reject with tcp reset"

@@ -8,20 +8,20 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
-from faults import Nemesis
-from history import History
-from nodes import Cluster, Node
-from report import Report, find_anomalies, save_history
-from scaling import Scaler
-from timing import LivenessError, join, now, spawn
-from workloads.agents import Agents
-from workloads.approvals import Approvals, received_calls
-from workloads.base import InconclusiveError, Workload
-from workloads.files import Files
-from workloads.lists import Commands, Lists
-from workloads.programs import Programs
-from workloads.projects import Projects
-from workloads.tags import Tags
+from .faults import Nemesis
+from .history import History
+from .nodes import Cluster, Node
+from .report import Report, find_anomalies, save_history
+from .scaling import Scaler
+from .timing import LivenessError, join, now, spawn
+from .workloads.agents import Agents
+from .workloads.approvals import Approvals, received_calls
+from .workloads.base import InconclusiveError, Workload
+from .workloads.files import Files
+from .workloads.lists import Commands, Lists
+from .workloads.programs import Programs
+from .workloads.projects import Projects
+from .workloads.tags import Tags
 
 WORKLOADS: dict[str, Callable[[Cluster, History], Workload]] = {
     "tags": Tags,

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
-from timing import now
+from .timing import now
 
 # `refused` means that the service promised that nothing was done.
 Outcome = Literal["ok", "refused", "unknown"]

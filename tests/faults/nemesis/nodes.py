@@ -15,10 +15,12 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-import network
-from client import Endpoint
-from options import Options
-from timing import LivenessError, Result, now, poll
+from tests.harness.testbed import ROOT
+
+from . import network
+from .client import Endpoint
+from .options import Options
+from .timing import LivenessError, Result, now, poll
 
 HERE = Path(__file__).resolve().parent
 HTTP_PORT = 8080
@@ -199,7 +201,7 @@ class Cluster(contextlib.ExitStack):
         self.projects.mkdir()
         self.tools.mkdir()
         self.config_path.write_text(self.configuration())
-        stand_in = str(HERE.parent / "models" / "standin.py")
+        stand_in = str(ROOT / "tests/harness/model_server/standin.py")
         self.launch([sys.executable, stand_in, "--host", self.model.address, "--port", str(MODEL_PORT), "--no-bodies"], "model")
         for node in self.all_nodes():
             node.start()

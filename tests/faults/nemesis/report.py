@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from availability import FaultWindow, gaps_secs, recovery_secs
-from history import History
-from maintenance import checks
-from timing import LivenessError, now
-from workloads import agents, approvals, files, lists, programs, projects, tags
+from .availability import FaultWindow, gaps_secs, recovery_secs
+from .history import History
+from .maintenance import checks
+from .timing import LivenessError, now
+from .workloads import agents, approvals, files, lists, programs, projects, tags
 
 CHECKERS = (tags.check, lists.check, files.check, programs.check, approvals.check, agents.check, projects.check, checks.check)
 UNEXPECTED_CODES = ("internal", "heap_damaged", "script_error", "command_failed", "worker_crashed", "idempotency_conflict")

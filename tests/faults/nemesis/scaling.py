@@ -4,9 +4,9 @@ import itertools
 import shutil
 from random import Random
 
-from faults import Nemesis
-from nodes import ComputeNode
-from timing import now, sleep_until
+from .faults import Nemesis
+from .nodes import ComputeNode
+from .timing import now, sleep_until
 
 EVENTS = ("leave", "partition", "wipe", "freeze", "crash")
 

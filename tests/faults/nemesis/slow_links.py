@@ -11,9 +11,9 @@ import struct
 import threading
 from collections.abc import Iterator
 
-import network
-from nodes import Node
-from timing import now, spawn
+from . import network
+from .nodes import Node
+from .timing import now, spawn
 
 TUNSETIFF = 0x400454CA
 IFF_TUN = 0x0001

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A scripted stand-in for the four model protocols. It needs only the standard library.
 
-    python3 tests/models/standin.py [--host 127.0.0.1] [--port 0] [--scripts FILE] [--key KEY] [--until-stdin-closes]
+    python3 tests/harness/model_server/standin.py [--host 127.0.0.1] [--port 0] [--scripts FILE] [--key KEY] [--until-stdin-closes]
 
 The first line of output is the server's URL. Start a node with any of these:
 

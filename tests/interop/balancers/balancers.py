@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from conda_fixtures import conda_program
-from testbed import ROOT, Process, reserve_port, responds
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.testbed import ROOT, Process, reserve_port, responds
 
 PREFIX = "/js"
 

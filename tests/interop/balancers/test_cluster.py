@@ -14,11 +14,12 @@ from concurrent.futures import ThreadPoolExecutor
 from http.client import IncompleteRead
 from urllib.parse import urljoin
 
-from balancers import BALANCER_TYPES, PREFIX, Balancer, HAProxy, Ports, Traefik
-from conda_fixtures import conda_program
-from sdk_client import SDK_1, SDK_2_MODERN, SdkClient, call, remote
-from testbed import ROOT, TIMEOUT_SECS, Cluster, Process, reserve_port, responds, wait_until
-from traffic import MIB, Client, Json, Recorder
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.testbed import ROOT, TIMEOUT_SECS, Cluster, Process, reserve_port, responds, wait_until
+from tests.interop.mcp_clients.sdk.sdk_client import SDK_1, SDK_2_MODERN, SdkClient, call, remote
+
+from .balancers import BALANCER_TYPES, PREFIX, Balancer, HAProxy, Ports, Traefik
+from .traffic import MIB, Client, Json, Recorder
 
 SECRET = "a-cluster-secret-for-tests"
 STOP_DELAY_SECS = 2

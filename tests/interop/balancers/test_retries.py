@@ -4,9 +4,10 @@ import itertools
 import unittest
 import uuid
 
-from balancers import BALANCER_TYPES, HAProxy, Ports, Traefik
-from testbed import reserve_port
-from traffic import MIB, Client, Recorder
+from tests.harness.testbed import reserve_port
+
+from .balancers import BALANCER_TYPES, HAProxy, Ports, Traefik
+from .traffic import MIB, Client, Recorder
 
 CLIENT = Client("unused")
 # Enough for round robin to start at every node.

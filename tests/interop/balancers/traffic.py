@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
-from testbed import TIMEOUT_SECS
+from tests.harness.testbed import TIMEOUT_SECS
 
 Json = dict[str, Any]
 # A list is sent with chunked encoding.

@@ -11,9 +11,10 @@ import unittest
 from pathlib import Path
 
 import httpx
-from conda_fixtures import conda_program
-from manual import code_block
-from testbed import TIMEOUT_SECS, Node, Process
+
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.manual import code_block
+from tests.harness.testbed import TIMEOUT_SECS, Node, Process
 
 HOSTS = [f"{name}.example.com" for name in ("api", "hooks", "id", "mcp", "mirror", "packages", "pypi")] + ["n1", "n2", "n3"]
 USERS = ("ana", "ben")

@@ -4,9 +4,10 @@ import re
 import shutil
 import uuid
 
-from conda_fixtures import conda_program
-from counterpart_case import CounterpartCase, Server, documented_flags
-from testbed import Process, responds
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.testbed import Process, responds
+
+from .counterpart_case import CounterpartCase, Server, documented_flags
 
 MINIO = conda_program("minio")
 KEY, SECRET, REGION = "made-up-key", "made-up-secret", "eu-central-1"

@@ -4,11 +4,13 @@ import json
 import os
 from pathlib import Path
 
-from counterpart_case import CounterpartCase, Server
 from marionette_driver import By
 from marionette_driver.keys import Keys
 from marionette_driver.marionette import Marionette
-from testbed import TIMEOUT_SECS
+
+from tests.harness.testbed import TIMEOUT_SECS
+
+from .counterpart_case import CounterpartCase, Server
 
 DISABLED_PREFERENCES = (
     "app.normandy.enabled",

@@ -7,13 +7,13 @@ import threading
 from base64 import b64encode
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from counterpart_case import CounterpartCase
-from manual import code_block, substitute
-from npm_fixtures import npm_fixture
-from pages import run_blocks
-from testbed import ROOT, TIMEOUT_SECS, ScriptedModel
+from tests.documentation import BLOCK
+from tests.harness.manual import code_block, substitute
+from tests.harness.npm_fixtures import npm_fixture
+from tests.harness.testbed import ROOT, TIMEOUT_SECS, ScriptedModel
+from tests.product.tutorials.pages import run_blocks
 
-from documentation import BLOCK
+from .counterpart_case import CounterpartCase
 
 SERVERS = npm_fixture("mcp-servers")
 EDIT = {"name": "edit", "input": {"file_path": "cart.py", "old_string": "sum(price", "new_string": "sum(price * quantity"}}

@@ -4,9 +4,10 @@ import json
 import os
 import subprocess
 
-from conda_fixtures import conda_program
-from counterpart_case import CounterpartCase
-from testbed import TIMEOUT_SECS, ScriptedModel
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.testbed import TIMEOUT_SECS, ScriptedModel
+
+from .counterpart_case import CounterpartCase
 
 GIT_LFS = conda_program("git-lfs")
 COMMANDS = {

@@ -5,11 +5,13 @@ import re
 import secrets
 
 import httpx
-from conda_fixtures import conda_program
-from counterpart_case import VENV_BIN, CounterpartCase, Server
-from manual import substitute
-from seaweedfs import BUCKET, SeaweedFs
-from testbed import ROOT, TIMEOUT_SECS, ScriptedModel
+
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.manual import substitute
+from tests.harness.seaweedfs import BUCKET, SeaweedFs
+from tests.harness.testbed import ROOT, TIMEOUT_SECS, ScriptedModel
+
+from .counterpart_case import VENV_BIN, CounterpartCase, Server
 
 conda_program("weed")
 

@@ -1,10 +1,12 @@
 """Ollama as the local model server of docs/models.md. The model is too small to call tools, so this checks conversations."""
 
-from conda_fixtures import conda_program
-from counterpart_case import CounterpartCase, Server, documented_flags
-from fixture_cache import CACHE_ROOT, create_once
 from huggingface_hub import snapshot_download
-from manual import code_block
+
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.fixture_cache import CACHE_ROOT, create_once
+from tests.harness.manual import code_block
+
+from .counterpart_case import CounterpartCase, Server, documented_flags
 
 OLLAMA = conda_program("ollama")
 FILES = ["config.json", "tokenizer.json", "tokenizer_config.json", "model.safetensors"]

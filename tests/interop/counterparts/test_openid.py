@@ -6,16 +6,17 @@ from pathlib import Path
 
 import httpx
 import httpx2
-from conda_fixtures import conda_program
-from counterpart_case import USERS, CounterpartCase, Server, User, documented_flags
-from manual import code_block
 from mcp.client.auth import AuthorizationCodeResult, OAuthClientProvider
 from mcp.client.streamable_http import streamable_http_client
 from mcp.shared.auth import OAuthClientMetadata
-from npm_fixtures import npm_fixture
-from testbed import TIMEOUT_SECS, Process, wait_until
 
 from mcp import Client
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.manual import code_block
+from tests.harness.npm_fixtures import npm_fixture
+from tests.harness.testbed import TIMEOUT_SECS, Process, wait_until
+
+from .counterpart_case import USERS, CounterpartCase, Server, User, documented_flags
 
 PROVIDER = [conda_program("node"), Path(__file__).with_name("openid_provider.mjs"), npm_fixture("openid")]
 ISSUER = "https://id.example.com/realms/acme"

@@ -5,9 +5,10 @@ from base64 import b64encode
 from pathlib import Path
 from urllib.parse import unquote
 
-from conda_fixtures import conda_program
-from counterpart_case import CounterpartCase, Server
-from npm_fixtures import npm_fixture
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.npm_fixtures import npm_fixture
+
+from .counterpart_case import CounterpartCase, Server
 
 ORIGIN = [conda_program("node"), Path(__file__).with_name("origin.mjs"), npm_fixture("network")]
 LOG = Path("/var/log/squid/access.log")

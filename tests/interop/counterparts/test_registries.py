@@ -4,12 +4,14 @@ import json
 import zipfile
 
 import httpx
-from conda_fixtures import conda_program
-from counterpart_case import VENV_BIN, CounterpartCase, Server, documented_flags
-from manual import code_block, substitute
-from npm_fixtures import npm_fixture
-from python_runtime import runtime_directory
-from testbed import TIMEOUT_SECS
+
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.manual import code_block, substitute
+from tests.harness.npm_fixtures import npm_fixture
+from tests.harness.python_runtime import runtime_directory
+from tests.harness.testbed import TIMEOUT_SECS
+
+from .counterpart_case import VENV_BIN, CounterpartCase, Server, documented_flags
 
 VERDACCIO = [conda_program("node"), npm_fixture("package-managers") / "node_modules/verdaccio/bin/verdaccio"]
 PUBLIC_PACKAGES = npm_fixture("conformance") / "node_modules"

@@ -2,8 +2,9 @@
 
 import zipfile
 
-from conda_fixtures import conda_program
-from toolchain_case import ToolchainCase
+from tests.harness.conda_fixtures import conda_program
+
+from .toolchain_case import ToolchainCase
 
 CONDA, GO, MISE, NODE = map(conda_program, ("conda", "go", "mise", "node"))
 

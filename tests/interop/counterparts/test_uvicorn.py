@@ -5,8 +5,10 @@ import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import httpx
-from counterpart_case import VENV_BIN, CounterpartCase, Server
-from testbed import ROOT, TIMEOUT_SECS
+
+from tests.harness.testbed import ROOT, TIMEOUT_SECS
+
+from .counterpart_case import VENV_BIN, CounterpartCase, Server
 
 # A worker that blocks its event loop accepts no connection, so the request for /second reaches the other worker.
 APPLICATION = """

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from toolchain_case import ToolchainCase
+from .toolchain_case import ToolchainCase
 
 HOME = Path.home()
 

@@ -3,8 +3,9 @@
 import os
 import subprocess
 
-from counterpart_case import CounterpartCase
-from testbed import TIMEOUT_SECS, ScriptedModel
+from tests.harness.testbed import TIMEOUT_SECS, ScriptedModel
+
+from .counterpart_case import CounterpartCase
 
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 

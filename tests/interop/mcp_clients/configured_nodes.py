@@ -1,16 +1,17 @@
 """Configures the nodes that the clients connect to."""
 
 import json
+import os
 import re
 import uuid
 
-from proxy import RoundRobinProxy
-from python_runtime import runtime_directory
-from testbed import Cluster, Node
-from website import Website
+from tests.harness.python_runtime import runtime_directory
+from tests.harness.testbed import Cluster, Node
 
-# The binary under test, which `run` sets.
-program = None
+from .proxy import RoundRobinProxy
+from .website import Website
+
+PROGRAM = os.environ["PROGRAM"]
 
 
 def approval_config(website):
@@ -29,7 +30,7 @@ class BalancedCluster(Cluster):
     """Three nodes behind `proxy`. They require `key`, and their code can reach `website`."""
 
     def __init__(self, *, has_approvals=False):
-        super().__init__(program, "--auth=keys", "--config=../config.toml", environment={"MCP_V8_CLUSTER_SECRET": uuid.uuid4().hex})
+        super().__init__(PROGRAM, "--auth=keys", "--config=../config.toml", environment={"MCP_V8_CLUSTER_SECRET": uuid.uuid4().hex})
         self.website = self.enter_context(Website())
         self.proxy = self.enter_context(RoundRobinProxy(self.nodes))
         approvals = approval_config(self.website) if has_approvals else ""
@@ -45,7 +46,7 @@ class PythonNode(Node):
     """A node that is ready once it has built its Python template. `tables` is the rest of its configuration file."""
 
     def __init__(self, *flags, packages=(), tables=""):
-        super().__init__(program, "--config=config.toml", *flags)
+        super().__init__(PROGRAM, "--config=config.toml", *flags)
         self.config = self.directory / "config.toml"
         self.config.write_text(f'[python]\nruntime = "{runtime_directory()}"\npackages = {json.dumps(packages)}\n{tables}')
 

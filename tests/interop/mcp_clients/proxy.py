@@ -6,8 +6,9 @@ import itertools
 import socket
 from dataclasses import dataclass
 
-from local_server import Handler, LocalServer
-from testbed import Node, wait_until
+from tests.harness.testbed import Node, wait_until
+
+from .local_server import Handler, LocalServer
 
 HOP_HEADERS = ("connection", "keep-alive")
 

@@ -3,8 +3,9 @@
 import threading
 import uuid
 
-from local_server import Handler, LocalServer
-from testbed import wait_until
+from tests.harness.testbed import wait_until
+
+from .local_server import Handler, LocalServer
 
 
 class Page:

@@ -1,5 +1,6 @@
-#!/usr/bin/env python3
-"""Runs the client scenarios of the official MCP conformance suite: conformance.py PROGRAM [SCENARIO...]
+"""Runs the client scenarios of the official MCP conformance suite.
+
+    python3 -m tests.interop.mcp_conformance.client_scenarios PROGRAM [SCENARIO...]
 
 Each scenario runs once for each protocol version that it lists. The exit code is 0
 if exactly the scenarios in expected-failures.toml fail.
@@ -15,9 +16,9 @@ import tomllib
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from nodes import Node, servers_flag
-from npm_fixtures import npm_fixture
+from tests.harness.npm_fixtures import npm_fixture
+from tests.harness.testbed import ROOT
+from tests.interop.mcp_python_sdk.operated_node import Node, servers_flag
 
 HERE = Path(__file__).resolve().parent
 LOGINS_MAX = 3
@@ -59,7 +60,7 @@ def act_as_client(program: str, url: str, directory: Path) -> None:
 
 def run_suite(program: str, selected: list[str], directory: Path) -> None:
     package = npm_fixture("conformance") / "node_modules/@modelcontextprotocol/conformance"
-    suite = ["node", "--import", HERE.parent / "glob_shim.mjs", package / "dist/index.js"]
+    suite = ["node", "--import", HERE / "glob_shim.mjs", package / "dist/index.js"]
     listing = subprocess.run([*suite, "list", "--client"], check=True, capture_output=True, text=True).stdout
     scenarios = re.findall(r"- (\S+) \[(.*)\]", listing)
     runs = [(name, version) for name, versions in scenarios for version in versions.split(",") if name in (selected or [name])]
@@ -70,9 +71,9 @@ def run_suite(program: str, selected: list[str], directory: Path) -> None:
     passed = unexpected = 0
     for name, version in runs:
         command = [*suite, "client", "--scenario", name, "--timeout", "120000"]
-        command += ["--command", f"{sys.executable} {HERE / 'conformance.py'} --client {program}"]
+        command += ["--command", f"{sys.executable} -m {__spec__.name} --client {program}"]
         command += [] if version == "extension" else ["--spec-version", version]
-        result = subprocess.run(command, check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        result = subprocess.run(command, cwd=ROOT, check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         has_passed = result.returncode == 0 and "OVERALL: PASSED" in result.stdout and "Passed: 0/" not in result.stdout
         passed += has_passed
         print("pass" if has_passed else "FAIL", name, version, reasons.get(name, ""), flush=True)

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-import testbed
+from tests.harness import testbed
 
 TIMEOUT_SECS = 90
 LOGIN_KEY = "a-login-key-for-the-tests-0123456789"

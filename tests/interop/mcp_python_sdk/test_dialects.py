@@ -1,13 +1,12 @@
-"""Tests logins against a loopback provider that imitates the reported behaviour of commercial ones: dialects.py PROGRAM"""
+"""Tests logins against a loopback provider that imitates the reported behaviour of commercial ones."""
 
-import sys
+import os
 import tempfile
 import unittest
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from dialect_provider import DialectProvider, Form, Reply
-from nodes import Node, servers_flag
+from .dialect_provider import DialectProvider, Form, Reply
+from .operated_node import Node, servers_flag
 
 
 class DialectTest(unittest.TestCase):
@@ -27,7 +26,7 @@ class DialectTest(unittest.TestCase):
         client = {"client-id": "mcp-v8", "client-secret": "password"}
         servers = {name: {"url": cls.provider.url, "oauth": client | oauth} for name, oauth in settings.items()}
         directory = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        cls.node = cls.enterClassContext(Node(sys.argv[1], "--node-id=single", servers_flag(directory / "servers.json", servers)))
+        cls.node = cls.enterClassContext(Node(os.environ["PROGRAM"], "--node-id=single", servers_flag(directory / "servers.json", servers)))
 
     def setUp(self) -> None:
         self.provider.reset()
@@ -113,7 +112,3 @@ class DialectTest(unittest.TestCase):
         self.provider.token_endpoint = lambda _: self.provider.issue(expires_in="3599")
         self.assertEqual(self.call_with_expired_token("machine"), "pong")
         self.assertEqual({form["resource"] for form in self.provider.token_requests}, {self.provider.api_origin})
-
-
-if __name__ == "__main__":
-    unittest.main(argv=[sys.argv[0], *sys.argv[2:]], verbosity=2)

@@ -1,19 +1,15 @@
-"""Tests that the official Python SDK, which limits an event to 1 MiB, receives large replies: large_replies.py PROGRAM"""
+"""Tests that the official Python SDK, which limits an event to 1 MiB, receives large replies."""
 
 import base64
 import os
-import sys
 import time
 import unittest
 import uuid
-from pathlib import Path
 
 import httpx2
 
 from mcp import Client
-
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-from testbed import Node
+from tests.harness.testbed import Node
 
 MODES = ("2026-07-28", "legacy")
 PIXEL = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mP8z8BQDwAEhQGAhKmMIQAAAABJRU5ErkJggg=="
@@ -24,7 +20,7 @@ MAKE_IMAGE = f"const image = Buffer.alloc({len(IMAGE)}, 7); image.write('{PIXEL}
 class LargeReplyTest(unittest.IsolatedAsyncioTestCase):
     @classmethod
     def setUpClass(cls):
-        cls.node = cls.enterClassContext(Node(sys.argv[1]))
+        cls.node = cls.enterClassContext(Node(os.environ["PROGRAM"]))
         cls.url = f"{cls.node.url}/mcp"
 
     async def assert_receives_image(self, mode, code, **options):
@@ -69,7 +65,7 @@ class LargeReplyTest(unittest.IsolatedAsyncioTestCase):
                 self.assertGreater(time.monotonic() - times[0], 1, options)
 
     def test_revoking_the_key_ends_a_slow_json_reply(self):
-        node = self.enterContext(Node(sys.argv[1], "--auth=keys"))
+        node = self.enterContext(Node(os.environ["PROGRAM"], "--auth=keys"))
         meta = {"io.modelcontextprotocol/protocolVersion": MODES[0], "io.modelcontextprotocol/clientCapabilities": {}}
         params = {"name": "run_js", "arguments": {"code": "await sleep(25000)"}, "_meta": meta}
         headers = {
@@ -84,7 +80,3 @@ class LargeReplyTest(unittest.IsolatedAsyncioTestCase):
             self.assertEqual((response.status_code, response.headers["content-type"]), (200, "application/json"))
             node.cli("key", "revoke", "ana", "--directory-path", node.data)
             self.assertEqual(response.read().strip(), b"")
-
-
-if __name__ == "__main__":
-    unittest.main(argv=[sys.argv[0], *sys.argv[2:]], verbosity=2)

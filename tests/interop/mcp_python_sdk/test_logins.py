@@ -1,19 +1,20 @@
-"""Tests OAuth logins and the SSE transport against servers of the official Python SDK: logins.py PROGRAM"""
+"""Tests OAuth logins and the SSE transport against servers of the official Python SDK."""
 
 import contextlib
 import json
+import os
 import signal
-import sys
 import tempfile
-import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from nodes import LOGIN_KEY, Node, servers_flag
-from provider import SECRET_PREFIX, Client, Provider
-from testbed import Cluster, reserve_port, wait_until
+import pytest
+
+from tests.harness.testbed import Cluster, reserve_port, wait_until
+
+from .operated_node import LOGIN_KEY, Node, servers_flag
+from .provider import SECRET_PREFIX, Client, Provider
 
 LOGIN_HINT = "`mcp-v8 admin login web`"
 POOL = ThreadPoolExecutor(8)
@@ -42,18 +43,35 @@ def login_states(node: Node) -> list[str | None]:
     return [row["login"] for row in node.admin("servers")["servers"] if row["name"] == "web"]
 
 
-class Suite:
+class TestLogins:
     """The tests share one cluster, and run in order. Each starts with a new login."""
 
-    def __init__(self, program: str, directory: Path, cleanup: contextlib.ExitStack) -> None:
-        self.program = program
-        self.directory = directory
-        self.cleanup = cleanup
-        self.web = Provider("/mcp")
-        self.sse = Provider("/sse")
+    @pytest.fixture(scope="class", autouse=True)
+    @classmethod
+    def shared_cluster(cls) -> Iterator[None]:
+        with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as cleanup:
+            cls.start(os.environ["PROGRAM"], Path(directory), cleanup)
+            yield
+
+    @pytest.fixture(autouse=True)
+    def new_login(self) -> Iterator[None]:
+        self.cluster.wait_ready()
+        self.login("web")
+        for node in self.nodes:
+            wait_for(node, "echoed")
+        yield
+        assert not self.web.replayed + self.sse.replayed, "a refresh token was sent twice"
+
+    @classmethod
+    def start(cls, program: str, directory: Path, cleanup: contextlib.ExitStack) -> None:
+        cls.program = program
+        cls.directory = directory
+        cls.cleanup = cleanup
+        cls.web = Provider("/mcp")
+        cls.sse = Provider("/sse")
         callback_port = reserve_port()
         client = {"client_id": "registered", "client_secret": "a secret & more"}
-        self.web.clients["registered"] = Client(
+        cls.web.clients["registered"] = Client(
             **client,
             redirect_uris=[f"http://localhost:{callback_port}/callback"],
             scope="read",
@@ -61,23 +79,23 @@ class Suite:
         )
         machine = {"grant": "client-credentials", "client-id": "machine", "secret-in-body": False}
         servers = {
-            "web": {"url": self.web.url},
-            "registered": {"url": self.web.url, "oauth": {**client, "callbackPort": callback_port}},
-            "mislabelled": {"url": self.web.url, "type": "sse"},
-            "sse": {"url": self.sse.url, "type": "sse"},
-            "detected": {"url": self.sse.url},
-            "machine": {"url": self.web.url, "oauth": {**machine, "client-secret": "password"}},
-            "wrong_secret": {"url": self.web.url, "oauth": {**machine, "client-secret": "wrong"}},
-            "foreign": {"url": self.sse.url.replace("/sse", "/foreign"), "type": "sse"},
-            "disabled": {"url": self.web.url, "oauth": False},
+            "web": {"url": cls.web.url},
+            "registered": {"url": cls.web.url, "oauth": {**client, "callbackPort": callback_port}},
+            "mislabelled": {"url": cls.web.url, "type": "sse"},
+            "sse": {"url": cls.sse.url, "type": "sse"},
+            "detected": {"url": cls.sse.url},
+            "machine": {"url": cls.web.url, "oauth": {**machine, "client-secret": "password"}},
+            "wrong_secret": {"url": cls.web.url, "oauth": {**machine, "client-secret": "wrong"}},
+            "foreign": {"url": cls.sse.url.replace("/sse", "/foreign"), "type": "sse"},
+            "disabled": {"url": cls.web.url, "oauth": False},
         }
         config = directory / "config.toml"
         config.write_text(CONFIG)
         flags = [servers_flag(directory / "servers.json", servers), f"--config={config}", "--audit-log=audit"]
         environment = {"MCP_V8_CLUSTER_SECRET": "a-cluster-secret-for-the-tests", "RUST_LOG": "mcp_v8=debug,rmcp=trace"}
-        self.cluster = cleanup.enter_context(Cluster(program, *flags, timing=TIMING, environment=environment, node_type=Node))
-        self.nodes = self.cluster.nodes
-        self.first, self.second, self.third = self.nodes
+        cls.cluster = cleanup.enter_context(Cluster(program, *flags, timing=TIMING, environment=environment, node_type=Node))
+        cls.nodes = cls.cluster.nodes
+        cls.first, cls.second, cls.third = cls.nodes
 
     def login(self, *arguments: str) -> None:
         error = self.first.login(*arguments)
@@ -256,23 +274,3 @@ class Suite:
         for file in filter(Path.is_file, [*self.directory.rglob("*"), *self.cluster.directory.rglob("*")]):
             contents = file.read_bytes()
             assert SECRET_PREFIX.encode() not in contents and LOGIN_KEY.encode() not in contents, file
-
-
-def main() -> None:
-    with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as cleanup:
-        suite = Suite(sys.argv[1], Path(directory), cleanup)
-        for name, test in vars(Suite).items():
-            if not name.startswith("test_"):
-                continue
-            started = time.monotonic()
-            suite.cluster.wait_ready()
-            suite.login("web")
-            for node in suite.nodes:
-                wait_for(node, "echoed")
-            test(suite)
-            assert not suite.web.replayed + suite.sse.replayed, f"{name}: a refresh token was sent twice"
-            print(f"ok {name} ({time.monotonic() - started:.1f} s)", flush=True)
-
-
-if __name__ == "__main__":
-    main()

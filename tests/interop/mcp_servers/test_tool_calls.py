@@ -1,9 +1,7 @@
-#!/usr/bin/env python3
-"""Makes 30 calls in one run to MCP servers that this project did not write: tests/tools/real-servers PROGRAM
+"""Makes 30 calls in one run to MCP servers that this project did not write.
 
-The servers are the reference time server (Python) and Playwright's (Node.js), which drives the `chromium` on PATH. They
-are installed from PyPI into target/tools-venv, or into the directory in TOOLS_VENV. The browser opens only pages that
-the script gives it as text.
+The servers are the reference time server (Python) and Playwright's (Node.js), which drives the `chromium` on PATH. The
+browser opens only pages that the script gives it as text.
 """
 
 import json
@@ -14,8 +12,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-VENV = Path(os.environ.get("TOOLS_VENV") or HERE.parents[1] / os.environ.get("CARGO_TARGET_DIR", "target") / "tools-venv")
+VENV_BIN = Path(sys.executable).parent
 
 CODE = """
 import assert from "node:assert/strict";
@@ -42,32 +39,19 @@ console.log(`${calls} calls in the loop; ${ALL_TOOLS.length} tools`);
 """
 
 
-def install() -> None:
-    if not (VENV / "bin" / "mcp-server-time").exists():
-        subprocess.run([sys.executable, "-m", "venv", VENV], check=True)
-        subprocess.run([VENV / "bin" / "pip", "install", "--quiet", "-r", HERE / "requirements.txt"], check=True)
-
-
-def main() -> None:
-    if len(sys.argv) != 2:
-        sys.exit(__doc__)
-    chromium = shutil.which("chromium") or sys.exit("chromium is not on PATH; install the Debian package chromium")
-    install()
+def test_thirty_calls_in_one_run() -> None:
+    chromium = shutil.which("chromium")
+    assert chromium, "chromium is not on PATH; install the Debian package chromium"
     with tempfile.TemporaryDirectory() as directory:
         browser = ["mcp", "--headless", "--isolated", "--no-sandbox", "--executable-path", chromium]
         servers = {
-            "time": {"command": str(VENV / "bin" / "mcp-server-time"), "args": ["--local-timezone", "UTC"]},
-            "browser": {"command": str(VENV / "bin" / "playwright"), "args": browser, "cwd": directory},
+            "time": {"command": str(VENV_BIN / "mcp-server-time"), "args": ["--local-timezone", "UTC"]},
+            "browser": {"command": str(VENV_BIN / "playwright"), "args": browser, "cwd": directory},
         }
         config, script = Path(directory, "servers.json"), Path(directory, "loop.js")
         config.write_text(json.dumps({"mcpServers": servers}))
         script.write_text(CODE)
-        command = [sys.argv[1], "exec", "--mcp-servers", str(config), "--timeout-ms", "240000", str(script)]
+        command = [os.environ["PROGRAM"], "exec", "--mcp-servers", str(config), "--timeout-ms", "240000", str(script)]
         ended = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True, check=False)
     print(ended.stdout, end="")
-    if ended.returncode != 0 or "30 calls in the loop" not in ended.stdout:
-        sys.exit("real-servers: the run failed")
-
-
-if __name__ == "__main__":
-    main()
+    assert ended.returncode == 0 and "30 calls in the loop" in ended.stdout, "the run failed"

@@ -4,7 +4,7 @@ import json
 import subprocess
 import urllib.request
 
-from testbed import Node
+from tests.harness.testbed import Node
 
 TIMEOUT_SECS = 300
 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))

@@ -1,13 +1,8 @@
-#!/usr/bin/env python3
-"""Runs an agent against a real inference server: tests/models/llama PROGRAM
+"""Runs an agent against a real inference server: python3 -m tests.interop.models.llama PROGRAM
 
 The model is too small to code, so this checks only the wire format: streaming, usage, a continued conversation and the
-error for a full context window. It downloads 270 MB into target/llama, and is not part of CI. To install what it needs:
-
-    micromamba create -p target/llama/env -c conda-forge llama.cpp
-    pip install gguf huggingface_hub
-
-Put target/llama/env/bin on PATH. LLAMA_DIRECTORY overrides target/llama.
+error for a full context window. It downloads 270 MB into target/llama, or into LLAMA_DIRECTORY. `scripts/test --suite llama`
+installs llama.cpp and the Python packages that it needs.
 """
 
 import contextlib
@@ -16,15 +11,16 @@ import os
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
 import gguf
 import numpy as np
-from harness import configured_node, http
 from huggingface_hub import snapshot_download
-from testbed import Process, reserve_port, responds
+
+from tests.harness.testbed import ROOT, Process, reserve_port, responds
+
+from .agent_node import configured_node, http
 
 REPOSITORY = "HuggingFaceTB/SmolLM2-135M-Instruct"
-DIRECTORY = Path(os.environ.get("LLAMA_DIRECTORY", Path(__file__).resolve().parents[2] / "target/llama"))
+DIRECTORY = Path(os.environ.get("LLAMA_DIRECTORY", ROOT / "target/llama"))
 MODELS = ["chat/smol", "anthropic/smol", "openai/smol"]
 
 

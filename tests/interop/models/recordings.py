@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Replays other projects' recordings of real providers through the model clients.
 
-    tests/models/recordings RIG PYDANTIC_AI VERCEL_AI [COMMAND...]
+    python3 -m tests.interop.models.recordings RIG PYDANTIC_AI VERCEL_AI [COMMAND...]
 
 The arguments are clones of 0xPlaygrounds/rig, pydantic/pydantic-ai and vercel/ai. COMMAND replaces `cargo test`.
 It needs PyYAML. A stream passes if the reply has its text, calls and token total, and the next request has every
@@ -24,7 +23,8 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from protocols import Json
+
+from tests.harness.model_server.protocols import Json
 
 CARGO = ["cargo", "test", "-p", "mcp-v8-models", "--lib", "--"]
 MARKERS = {"message_start": "anthropic", "response.created": "openai", "candidates": "gemini", "choices": "chat"}

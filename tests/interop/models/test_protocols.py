@@ -1,23 +1,18 @@
-#!/usr/bin/env python3
-"""Checks the model protocols from both sides, without a hosted model: tests/models/run PROGRAM
+"""Checks the model protocols from both sides, without a hosted model.
 
 1. The providers' SDKs accept the stand-in.
 2. An agent fixes a project through each protocol, despite overload and a cut connection.
 3. The SDKs' types accept every request that the agents sent.
-
-It needs the packages in requirements.txt.
 """
 
 import base64
 import json
 import os
-import sys
-from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-import sdks
-from harness import cli, configured_node, http
-from testbed import ScriptedModel
+from tests.harness.testbed import ScriptedModel
+
+from . import sdks
+from .agent_node import cli, configured_node, http
 
 MODELS = {"anthropic": "claude-sonnet-5-6", "gemini": "gemini-4-hydrogen", "openai": "gpt-6.2-sol", "chat": "chat/local"}
 SOURCE = "export const total = (prices) => prices.reduce((a, b) => a - b, 0);\n"
@@ -71,10 +66,8 @@ def check_requests(requests, protocol):
     raise AssertionError("the type check accepts an unknown field")
 
 
-def main():
-    if len(sys.argv) != 2:
-        sys.exit(__doc__)
-    program = os.path.abspath(sys.argv[1])
+def test_agents_and_sdks_agree_on_each_protocol() -> None:
+    program = os.environ["PROGRAM"]
     os.environ["NO_PROXY"] = os.environ["no_proxy"] = "127.0.0.1"
     with ScriptedModel() as model:
         stand_in = model.url
@@ -96,7 +89,3 @@ def main():
                 check_requests(requests, protocol)
                 print(f"{protocol}: the SDK accepts the stand-in and {len(requests)} requests")
             assert sdks.KEY not in node.log()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,23 +1,19 @@
-#!/usr/bin/env python3
-"""Verifies the events of both webhooks with the Standard Webhooks library.
-
-    python3 tests/models/webhooks PATH_TO_MCP_V8
-"""
+"""Verifies the events of both webhooks with the Standard Webhooks library."""
 
 import base64
 import contextlib
 import os
 import queue
-import sys
 import tempfile
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-from harness import TIMEOUT_SECS, configured_node, http
 from standardwebhooks import Webhook, WebhookVerificationError
-from testbed import ScriptedModel
+
+from tests.harness.testbed import ScriptedModel
+
+from .agent_node import TIMEOUT_SECS, configured_node, http
 
 Delivery = tuple[bytes, dict[str, str]]
 deliveries: dict[str, queue.Queue[Delivery]] = {"/agents": queue.Queue(), "/approvals": queue.Queue()}
@@ -101,7 +97,8 @@ def check_unusable_secrets(program: str, host: str) -> None:
     print("ok unusable secrets")
 
 
-def main(program: str) -> None:
+def test_signatures_and_unusable_secrets() -> None:
+    program = os.environ["PROGRAM"]
     with ThreadingHTTPServer(("127.0.0.1", 0), Receiver) as receiver, tempfile.TemporaryDirectory() as directory:
         threading.Thread(target=receiver.serve_forever, daemon=True).start()
         host = f"127.0.0.1:{receiver.server_port}"
@@ -109,7 +106,3 @@ def main(program: str) -> None:
             check_signatures(program, Path(directory), host, model)
         check_unusable_secrets(program, host)
         receiver.shutdown()
-
-
-if __name__ == "__main__":
-    main(sys.argv[1])

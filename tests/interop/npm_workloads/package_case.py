@@ -8,9 +8,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from client import Client
-from conda_fixtures import conda_program
-from testbed import Node
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.testbed import Node
+from tests.product.python.client import Client
 
 HERE = Path(__file__).parent
 MIB = 1 << 20

@@ -6,8 +6,9 @@ import subprocess
 import tomllib
 from pathlib import Path
 
-from harness import HERE, JavaScriptClient, TestCase, native_environment, package_node
-from npm_fixtures import npm_fixture
+from tests.harness.npm_fixtures import npm_fixture
+
+from .package_case import HERE, JavaScriptClient, TestCase, native_environment, package_node
 
 FILES = [
     "package.json",

@@ -13,7 +13,7 @@ import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from harness import HERE, MIB, PinnedClient, TestCase, package_node
+from .package_case import HERE, MIB, PinnedClient, TestCase, package_node
 
 GZIPPED = gzip.compress(b"stored")
 AWS = 'endpoint: input, region: "us-east-1", credentials: { accessKeyId: "a", secretAccessKey: "b" }'

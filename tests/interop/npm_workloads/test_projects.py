@@ -10,11 +10,12 @@ import subprocess
 import sys
 from urllib.parse import urlsplit
 
-from client import Client
-from conda_fixtures import conda_program
-from harness import MIB, VERSIONS, JavaScriptClient, TestCase, native_environment, registry
-from npm_fixtures import npm_fixture
-from testbed import ROOT, Cluster, Node, Process, ScriptedModel, reserve_port, wait_until
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.npm_fixtures import npm_fixture
+from tests.harness.testbed import ROOT, Cluster, Node, Process, ScriptedModel, reserve_port, wait_until
+from tests.product.python.client import Client
+
+from .package_case import MIB, VERSIONS, JavaScriptClient, TestCase, native_environment, registry
 
 PROGRAMS = {
     "pnpm": "@pnpm/exe.linux-*/pnpm",

@@ -1,26 +1,26 @@
-#!/usr/bin/env python3
-"""Judges a node's self-descriptions with outside tools: tests/api/run MCP_V8
+"""Judges a node's self-descriptions with outside tools.
 
 Generates a client with openapi-python-client and uses it, and counts the tokens of `tools/list` with every feature on.
-Needs requirements.txt, bubblewrap, and the tokenizers from Hugging Face.
+Needs bubblewrap, and the tokenizers from Hugging Face.
 """
 
 import importlib
+import importlib.util
 import io
 import json
 import os
 import subprocess
 import sys
 import tarfile
-import tempfile
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 import httpx
+import pytest
 from tokenizers import Tokenizer
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-from testbed import Node, reserve_port
+from tests.harness.testbed import Node, reserve_port
 
 TOKENS_MAX = 5000
 TOKENIZERS = ("openai-community/gpt2", "HuggingFaceTB/SmolLM2-135M-Instruct")
@@ -65,9 +65,16 @@ def generate_client(document: dict[str, Any]) -> None:
     assert generated == operations
 
 
+def import_generated_package() -> ModuleType:
+    spec = importlib.util.spec_from_file_location("generated", Path("generated/__init__.py").resolve())
+    assert spec and spec.loader
+    package = sys.modules[spec.name] = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(package)
+    return package
+
+
 def use_client(url: str) -> None:
-    sys.path.insert(0, str(Path.cwd()))
-    client = importlib.import_module("generated").Client(url)
+    client = import_generated_package().Client(url)
     models = importlib.import_module("generated.models")
     file = importlib.import_module("generated.types").File
 
@@ -97,7 +104,9 @@ def use_client(url: str) -> None:
     print("the generated client runs code, transfers files and pages")
 
 
-def main(program: Path) -> None:
+def test_tool_list_and_generated_client(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    program = os.environ["PROGRAM"]
+    monkeypatch.chdir(tmp_path)
     Path("config.toml").write_text(CONFIG)
     Path("projects").mkdir()
     Path("mounted").mkdir()
@@ -110,12 +119,3 @@ def main(program: Path) -> None:
         check_tool_list(http)
         generate_client(http.get("/api/openapi.json").json())
         use_client(node.url)
-
-
-if __name__ == "__main__":
-    if not sys.argv[1:]:
-        sys.exit(__doc__)
-    binary = Path(sys.argv[1]).resolve()
-    with tempfile.TemporaryDirectory() as directory:
-        os.chdir(directory)
-        main(binary)

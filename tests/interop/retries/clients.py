@@ -3,7 +3,7 @@
 import json
 from dataclasses import dataclass
 
-from lossy_host import Fault, Operation
+from .lossy_host import Fault, Operation
 
 # Only a stalled request should time out, even on a busy machine.
 STALL_TIMEOUT_SECS = 4

@@ -12,10 +12,11 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
-from clients import CLIENTS, PAYLOAD, STALL_TIMEOUT_SECS, Client
-from lossy_host import Fault, LossyHost, Operation
-from npm_fixtures import npm_fixture
-from testbed import ROOT, TIMEOUT_SECS, Node, Process, wait_until
+from tests.harness.npm_fixtures import npm_fixture
+from tests.harness.testbed import ROOT, TIMEOUT_SECS, Node, Process, wait_until
+
+from .clients import CLIENTS, PAYLOAD, STALL_TIMEOUT_SECS, Client
+from .lossy_host import Fault, LossyHost, Operation
 
 Json = Any
 REGISTRY = """

@@ -1,5 +1,6 @@
-#!/usr/bin/env python3
-"""Tests the TypeScript package with real frameworks, providers and validators: tests/typescript_frameworks/run PROGRAM [NAME]...
+"""Tests the TypeScript package with real frameworks, providers and validators.
+
+    python3 -m tests.interop.typescript_frameworks PROGRAM [NAME]...
 
 Installs the package's archive in a temporary application, and runs NAME.test.mjs there, with only loopback.
 """
@@ -11,14 +12,12 @@ import sys
 import tempfile
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-from conda_fixtures import conda_program
-from npm_fixtures import npm_fixture
-from python_runtime import runtime_directory
-from testbed import INHERITED_VARIABLES
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.npm_fixtures import npm_fixture
+from tests.harness.python_runtime import runtime_directory
+from tests.harness.testbed import INHERITED_VARIABLES, ROOT
 
 TESTS = Path(__file__).resolve().parent
-ROOT = TESTS.parents[1]
 MOUNTS = ["--dev-bind", "/", "/", "--proc", "/proc", "--tmpfs", "/run"]
 ISOLATION = ["bwrap", *MOUNTS, "--unshare-net", "--unshare-pid", "--die-with-parent", "--as-pid-1", "tini", "--"]
 

@@ -1,4 +1,4 @@
-// A scripted model with the Anthropic and OpenAI protocols. Unlike tests/models/standin.py, it reacts to tool results,
+// A scripted model with the Anthropic and OpenAI protocols. Unlike tests/harness/model_server/standin.py, it reacts to tool results,
 // and also responds without a stream.
 //
 // The prompt is the script: a JSON array of steps, each an array of parallel programs. The model confirms what a result

@@ -1,4 +1,4 @@
-//! Repeated applies, undos, forks and templates. `tests/projects/run` covers random histories and crashes.
+//! Repeated applies, undos, forks and templates. `tests/product/projects` covers random histories and crashes.
 
 use std::fs;
 

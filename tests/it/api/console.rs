@@ -1,4 +1,5 @@
-//! Tests of the console's static files and of the routes that exist for it. `tests/console` tests it in a browser.
+//! Tests of the console's static files and of the routes that exist for it.
+//! `tests/product/console` tests it in a browser.
 
 use reqwest::redirect::Policy;
 use reqwest::{Client, Response};

@@ -18,7 +18,10 @@ const WAIT: &str = "await new Promise(resolve => setTimeout(resolve, 250000))";
 fn small_nodes() -> Fleet {
     let mut fleet = Fleet::three_nodes_unstarted();
     fleet.runs_max = 1;
-    let server = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/mcp/upstream.py");
+    let server = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/harness/mcp_servers/upstream.py"
+    );
     let settings = format!(
         "queue-max = 2\nruns-waiting-max = 0\nverify-states = false\n\
          [placement]\nimbalance-secs = 1\n\

@@ -1,4 +1,5 @@
-//! Connections to other MCP servers. Most tests use the client directly, against `tests/mcp/upstream.py`.
+//! Connections to other MCP servers. Most tests use the client directly, against
+//! `tests/harness/mcp_servers/upstream.py`.
 
 mod client_files;
 mod directories;
@@ -19,7 +20,10 @@ use tempfile::TempDir;
 
 use crate::support::wait_until;
 
-const UPSTREAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/mcp/upstream.py");
+const UPSTREAM: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/tests/harness/mcp_servers/upstream.py"
+);
 const STATELESS: &str = "2026-07-28";
 
 /// A directory for a configuration file and the test servers' logs.

@@ -197,7 +197,10 @@ async fn evicted_result_keeps_its_key_for_every_kind_of_call() {
     let directory = tempfile::tempdir().expect("a directory");
     let config = directory.path().join("config.toml");
     let arguments = json!([
-        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/server.py"),
+        concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/harness/mcp_servers/server.py"
+        ),
         directory.path()
     ]);
     let settings = format!(

@@ -1,4 +1,4 @@
-//! The scripted model server. `tests/models/standin.py` documents its scripts.
+//! The scripted model server. `tests/harness/model_server/standin.py` documents its scripts.
 
 use std::process::Stdio;
 
@@ -24,7 +24,7 @@ impl StandIn {
         let mut process = Command::new("python3")
             .arg(concat!(
                 env!("CARGO_MANIFEST_DIR"),
-                "/tests/models/standin.py"
+                "/tests/harness/model_server/standin.py"
             ))
             .arg("--until-stdin-closes")
             .stdin(Stdio::piped())

@@ -1,4 +1,4 @@
-// Checks that data passes through the tools of `tests/tools/verbatim.py` unchanged. The result lists the failed checks.
+// Checks that data passes through the tools of `tests/harness/mcp_servers/verbatim.py` unchanged. The result lists the failed checks.
 import assert from "node:assert/strict";
 
 const ID = "9223372036854775807";

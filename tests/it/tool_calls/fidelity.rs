@@ -11,7 +11,10 @@ use super::Shop;
 use crate::support::wait_until;
 use crate::tasks::{get, wait_for_task_end};
 
-const SERVER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/verbatim.py");
+const SERVER: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/tests/harness/mcp_servers/verbatim.py"
+);
 
 fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |value| value.parse().expect("a number"))

@@ -16,9 +16,12 @@ use tempfile::TempDir;
 
 use crate::support::{Node, program, wait_until};
 
-const SERVER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/server.py");
+const SERVER: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/tests/harness/mcp_servers/server.py"
+);
 
-/// A node with the servers `shop` and `back-office`, which both run `tests/tools/server.py`.
+/// A node with the servers `shop` and `back-office`, which both run `tests/harness/mcp_servers/server.py`.
 struct Shop {
     node: Node,
     directory: TempDir,

@@ -65,7 +65,10 @@ async fn a_crash_repeats_only_safe_calls() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_resumed_task_keeps_the_server_of_its_session() {
-    let server = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/mcp/upstream.py");
+    let server = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/harness/mcp_servers/upstream.py"
+    );
     let settings =
         format!("[mcp_servers.cart]\ncommand = 'python3'\nargs = ['{server}']\nper = 'session'");
     let shop = Shop::start(&settings, "").await;

@@ -1,5 +1,6 @@
-#!/usr/bin/env python3
-"""Runs the scripts in this folder's subfolders in the product: tests/node/scripts/run PROGRAM [PATH_PREFIX…]
+"""Runs the scripts in this folder's subfolders in the product.
+
+    python3 -m tests.node.scripts PROGRAM [PATH_PREFIX…]
 
 Each script runs in its own session and passes if all its runs complete. Comment lines control the runner:
 
@@ -23,8 +24,7 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from testbed import Node
+from tests.harness.testbed import Node
 
 FOLDER = Path(__file__).resolve().parent
 SLOWDOWN = int(os.environ.get("TESTS_SLOWDOWN", "1"))

@@ -1,5 +1,6 @@
-#!/usr/bin/env python3
-"""Gives an agent the ten tasks in tasks.toml, and judges each by its test: tests/agents/run PROGRAM [MODEL]
+"""Gives an agent the ten tasks in tasks.toml, and judges each by its test.
+
+    python3 -m tests.product.agents.coding_tasks PROGRAM [MODEL]
 
 With a MODEL, the provider's key must be in the environment. The script prints successes, turns and tokens.
 
@@ -21,8 +22,7 @@ import urllib.request
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-from testbed import Node, ScriptedModel
+from tests.harness.testbed import Node, ScriptedModel
 
 Json = Any
 

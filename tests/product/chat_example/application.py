@@ -11,8 +11,8 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from conda_fixtures import conda_program
-from testbed import ROOT, Process, reserve_port
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.testbed import ROOT, Process, reserve_port
 
 EXAMPLE = Path("examples/chat")
 

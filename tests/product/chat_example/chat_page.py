@@ -7,8 +7,9 @@ import unittest
 from collections.abc import Iterator
 from pathlib import Path
 
-from application import Application
 from playwright.sync_api import Browser, Locator, expect, sync_playwright
+
+from .application import Application
 
 TIMEOUT_MS = 45_000
 

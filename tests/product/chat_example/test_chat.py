@@ -3,9 +3,11 @@
 import json
 
 from axe_playwright_python.sync_playwright import Axe
-from chat_page import ChatTest
 from playwright.sync_api import expect
-from testbed import wait_until
+
+from tests.harness.testbed import wait_until
+
+from .chat_page import ChatTest
 
 PAYMENT = {"supplier": "Alder Roasters", "amount": 1260}
 UNPAID_ROW = '"Alder Roasters",1260\n'

@@ -2,9 +2,11 @@
 
 from unittest import mock
 
-from chat_page import ChatTest
 from playwright.sync_api import expect
-from testbed import ScriptedModel
+
+from tests.harness.testbed import ScriptedModel
+
+from .chat_page import ChatTest
 
 CODE = """const suppliers = require("fs").readFileSync("invoices.csv", "utf8").split(",");
 (await Promise.allSettled(suppliers.map((supplier) => tools.pay({ supplier, amount: 1 })))).map((it) => it.status).join()"""

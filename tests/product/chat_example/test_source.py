@@ -7,9 +7,10 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from application import EXAMPLE
-from chat_page import ChatTest
-from testbed import ROOT
+from tests.harness.testbed import ROOT
+
+from .application import EXAMPLE
+from .chat_page import ChatTest
 
 
 class SourceTest(unittest.TestCase):

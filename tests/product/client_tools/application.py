@@ -1,4 +1,4 @@
-"""Serves the calls of a task: application.py PORTS KEY TASK_PATH BLOCKED
+"""Serves the calls of a task: python3 -m tests.product.client_tools.application PORTS KEY TASK_PATH BLOCKED
 
 Prints each call's number when its function starts. The call with the number BLOCKED then waits for a line of input.
 """
@@ -6,10 +6,8 @@ Prints each call's number when its function starts. The call with the number BLO
 import sys
 import threading
 import uuid
-from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-from protocol import Client
+from .protocol import Client
 
 LEASE_MS = 3000
 

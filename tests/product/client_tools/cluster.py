@@ -3,8 +3,9 @@
 import unittest
 import uuid
 
-from protocol import Client, Json
-from testbed import Cluster, Node, wait_until
+from tests.harness.testbed import Cluster, Node, wait_until
+
+from .protocol import Client, Json
 
 CONFIG = """
 timeout-secs = 120

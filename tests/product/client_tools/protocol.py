@@ -7,7 +7,7 @@ import json
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from testbed import wait_until
+from tests.harness.testbed import wait_until
 
 Json = Any
 PATIENCE_SECS = 120

@@ -1,9 +1,9 @@
 """Client calls of ordinary runs."""
 
-from protocol import Json
-from testbed import wait_until
+from tests.harness.testbed import wait_until
 
-from cluster import ClusterTest
+from .cluster import ClusterTest
+from .protocol import Json
 
 ECHO = {"name": "echo"}
 ORDERS = {

@@ -3,9 +3,9 @@
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
-from testbed import wait_until
+from tests.harness.testbed import wait_until
 
-from cluster import ClusterTest, Task
+from .cluster import ClusterTest, Task
 
 PAY = {"name": "pay", "input_schema": {"type": "object", "properties": {"n": {"type": "integer"}}}}
 SHORT_LEASE_MS = 1000

@@ -4,12 +4,11 @@ import contextlib
 import subprocess
 import sys
 from collections.abc import Iterator
-from pathlib import Path
 
-from protocol import PATIENCE_SECS, Client
-from testbed import Node
+from tests.harness.testbed import ROOT, Node
 
-from cluster import ClusterTest, Task
+from .cluster import ClusterTest, Task
+from .protocol import PATIENCE_SECS, Client
 
 PROGRAM = """
 const squares = [];
@@ -25,8 +24,8 @@ class KillTests(ClusterTest):
     @contextlib.contextmanager
     def application(self, task: Task, blocked: int) -> Iterator[subprocess.Popen[str]]:
         ports = ",".join(map(str, self.cluster.ports))
-        command = [sys.executable, Path(__file__).with_name("application.py"), ports, task.client.key, task.path, str(blocked)]
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        command = [sys.executable, "-m", f"{__package__}.application", ports, task.client.key, task.path, str(blocked)]
+        with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
             try:
                 yield process
             finally:

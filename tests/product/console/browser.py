@@ -8,8 +8,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from axe_playwright_python.sync_playwright import Axe
-from harness import MARKUP, TIMEOUT_SECS, Deployment
 from playwright.sync_api import Browser, expect, sync_playwright
+
+from .deployment import MARKUP, TIMEOUT_SECS, Deployment
 
 PNG_1_BY_1 = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNkYPhfDwAChwGA60e6kgAAAABJRU5ErkJggg=="
 TAB_PRESSES_MAX = 40

@@ -13,7 +13,7 @@ import urllib.request
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from testbed import ROOT, Cluster, Process, ScriptedModel, reserve_port, responds, wait_until
+from tests.harness.testbed import ROOT, Cluster, Process, ScriptedModel, reserve_port, responds, wait_until
 
 TIMEOUT_SECS = 60
 MARKUP = "<img src=x onerror=alert(1)>"
@@ -88,7 +88,7 @@ class Deployment(contextlib.ExitStack):
         config = self.directory / "config.toml"
         config.write_text(f'[net.service]\nhosts = ["{self.service_host}"]\napprove = true\n[net.open]\nhosts = ["{self.open_host}"]\n')
         servers = {
-            "shop": {"command": sys.executable, "args": [str(ROOT / "tests/tools/server.py"), str(self.directory)]},
+            "shop": {"command": sys.executable, "args": [str(ROOT / "tests/harness/mcp_servers/server.py"), str(self.directory)]},
             "missing": {"command": str(self.directory / MARKUP), "roles": ["admin"]},
         }
         (self.directory / "servers.json").write_text(json.dumps({"mcpServers": servers}))

@@ -1,4 +1,4 @@
-// Property tests for the console's parsers: node --test tests/console/parsers.test.mjs. SEED repeats a run.
+// Property tests for the console's parsers: node --test tests/product/console/parsers.test.mjs. SEED repeats a run.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -6,14 +6,14 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { parsePrinted, restoreLostValues } from "../../console/lib/console-text.js";
-import { parseCsv } from "../../console/lib/csv.js";
-import { parseDiff, patchLines } from "../../console/lib/diff.js";
-import { tokenize } from "../../console/lib/highlight.js";
-import { alternativeNodes } from "../../console/lib/nodes.js";
-import { EventParser } from "../../console/lib/stream.js";
-import { stripEscapes } from "../../console/lib/terminal-text.js";
-import { describeVariable } from "../../console/lib/variables.js";
+import { parsePrinted, restoreLostValues } from "../../../console/lib/console-text.js";
+import { parseCsv } from "../../../console/lib/csv.js";
+import { parseDiff, patchLines } from "../../../console/lib/diff.js";
+import { tokenize } from "../../../console/lib/highlight.js";
+import { alternativeNodes } from "../../../console/lib/nodes.js";
+import { EventParser } from "../../../console/lib/stream.js";
+import { stripEscapes } from "../../../console/lib/terminal-text.js";
+import { describeVariable } from "../../../console/lib/variables.js";
 
 const CASES = 500;
 let state = Number(process.env.SEED ?? 1 + Math.floor(Math.random() * 2 ** 30));

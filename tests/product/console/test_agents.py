@@ -2,8 +2,9 @@
 
 import re
 
-from browser import MARKUP, PHONE, ConsoleTest
 from playwright.sync_api import expect
+
+from .browser import MARKUP, PHONE, ConsoleTest
 
 
 class AgentTest(ConsoleTest):

@@ -4,9 +4,11 @@ import json
 import re
 from urllib.parse import quote
 
-from browser import MARKUP, PHONE, ConsoleTest
 from playwright.sync_api import expect
-from testbed import wait_until
+
+from tests.harness.testbed import wait_until
+
+from .browser import MARKUP, PHONE, ConsoleTest
 
 
 class PageTest(ConsoleTest):

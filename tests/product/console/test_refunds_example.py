@@ -7,10 +7,12 @@ import signal
 import sys
 from pathlib import Path
 
-from browser import ConsoleTest
-from harness import TIMEOUT_SECS
 from playwright.sync_api import expect
-from testbed import ROOT, Process
+
+from tests.harness.testbed import ROOT, Process
+
+from .browser import ConsoleTest
+from .deployment import TIMEOUT_SECS
 
 RECEIPT = "Refunded 4200 cents for order 1041"
 

@@ -3,8 +3,9 @@
 import json
 from urllib.parse import quote
 
-from browser import MARKUP, PNG_1_BY_1, ConsoleTest
 from playwright.sync_api import expect
+
+from .browser import MARKUP, PNG_1_BY_1, ConsoleTest
 
 
 class SessionTest(ConsoleTest):

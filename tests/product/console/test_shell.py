@@ -2,9 +2,11 @@
 
 import re
 
-from browser import ConsoleTest
 from playwright.sync_api import expect
-from testbed import Node
+
+from tests.harness.testbed import Node
+
+from .browser import ConsoleTest
 
 
 class ShellTest(ConsoleTest):

@@ -3,9 +3,11 @@
 import json
 import re
 
-from browser import MARKUP, PHONE, PNG_1_BY_1, ConsoleTest
 from playwright.sync_api import Locator, expect
-from testbed import wait_until
+
+from tests.harness.testbed import wait_until
+
+from .browser import MARKUP, PHONE, PNG_1_BY_1, ConsoleTest
 
 REFUND = """for (const part of ["order", "customer", "payments"]) await fetch(`${input.shop}/${part}`);
 await sleep("2s");

@@ -2,8 +2,9 @@
 
 import re
 
-from browser import ConsoleTest
 from playwright.sync_api import expect
+
+from .browser import ConsoleTest
 
 
 class FailoverTest(ConsoleTest):

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs random histories of edits, applies, undos and kills against a node, with git as the judge.
 
 In each round, an agent and a person edit, rename and delete files and ignore rules. Then the agent's changes are applied,
@@ -14,7 +13,6 @@ import random
 import shlex
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 import urllib.error
@@ -23,8 +21,7 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-from testbed import Node, ScriptedModel, wait_until
+from tests.harness.testbed import Node, ScriptedModel, wait_until
 
 ROUNDS_PER_AGENT = 20
 PATIENCE_SECS = 120

@@ -5,7 +5,7 @@ import http.client
 import json
 from urllib.parse import quote
 
-from testbed import TIMEOUT_SECS, wait_until
+from tests.harness.testbed import TIMEOUT_SECS, wait_until
 
 # A request may wait for a template to be built.
 REQUEST_TIMEOUT_SECS = 5 * TIMEOUT_SECS

@@ -32,7 +32,7 @@ def run_module(name, excluded):
     os.chdir("/workspace")
     with zipfile.ZipFile("tests.zip") as archive:
         archive.extractall("/library")
-    sys.path.insert(0, "/library")
+    sys.path.insert(0, "/library")  # noqa: TID251 (this code runs inside Pyodide)
     # As in CPython's runner, tests that need the network or much CPU time are skipped.
     importlib.import_module("test.support").use_resources = {}
     result = Outcomes()

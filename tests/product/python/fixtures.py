@@ -12,11 +12,12 @@ import unittest
 import uuid
 from functools import cache
 
-from client import Client
-from index_fixture import index_fixture
-from python_runtime import CACHE, RuntimeServer, cached_directory
-from testbed import ROOT, Cluster, Node
-from web_server import WebServer
+from tests.harness.index_fixture import index_fixture
+from tests.harness.python_runtime import CACHE, RuntimeServer, cached_directory
+from tests.harness.testbed import ROOT, Cluster, Node
+
+from .client import Client
+from .web_server import WebServer
 
 PACKAGES = ("@default", "openpyxl", "requests", "httpx")
 SECRET = "correct-horse-battery-staple"
@@ -95,7 +96,7 @@ hosts = ["{address}"]
 approve = ["shop.pay"]
 [mcp_servers.shop]
 command = "{sys.executable}"
-args = ["{ROOT}/tests/tools/server.py", "{directory}"]
+args = ["{ROOT}/tests/harness/mcp_servers/server.py", "{directory}"]
 """
 
 

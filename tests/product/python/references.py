@@ -5,7 +5,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from python_runtime import cached_directory, runtime_directory
+from tests.harness.python_runtime import cached_directory, runtime_directory
 
 # The version inside Pyodide. Its lock file does not have the patch number.
 PYTHON_VERSION = "3.14.2"

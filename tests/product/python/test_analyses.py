@@ -7,8 +7,8 @@ import re
 import tempfile
 from pathlib import Path
 
-from fixtures import IS_SOAK, SEED, PythonTest
-from references import native_programs, output_of
+from .fixtures import IS_SOAK, SEED, PythonTest
+from .references import native_programs, output_of
 
 ANALYSES = Path(__file__).parent / "analyses"
 # Each function of these modules is one script.

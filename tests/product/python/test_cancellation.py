@@ -6,10 +6,11 @@ import tempfile
 from pathlib import Path
 from textwrap import dedent, indent
 
-import fixtures
-from fixtures import PythonNode, PythonTest, services_config
-from references import native_programs
-from testbed import ROOT, Node
+from tests.harness.testbed import ROOT, Node
+
+from . import fixtures
+from .fixtures import PythonNode, PythonTest, services_config
+from .references import native_programs
 
 DEFINITIONS = """
 import asyncio, time

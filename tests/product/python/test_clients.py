@@ -6,9 +6,10 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-import fixtures
-from client import REQUEST_TIMEOUT_SECS, Client, Task
-from testbed import Node, ScriptedModel, wait_until
+from tests.harness.testbed import Node, ScriptedModel, wait_until
+
+from . import fixtures
+from .client import REQUEST_TIMEOUT_SECS, Client, Task
 
 FAILING = "def ratio(a, b):\n    return a / b\nratio(1, 0)"
 

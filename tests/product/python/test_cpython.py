@@ -9,10 +9,11 @@ import zipfile
 from collections import Counter
 from pathlib import Path
 
-from fixtures import IS_SOAK, PythonNode, PythonTest
-from python_runtime import cached_directory, runtime_directory
-from references import cpython_tests, native_programs
-from testbed import Process, wait_until
+from tests.harness.python_runtime import cached_directory, runtime_directory
+from tests.harness.testbed import Process, wait_until
+
+from .fixtures import IS_SOAK, PythonNode, PythonTest
+from .references import cpython_tests, native_programs
 
 HERE = Path(__file__).parent
 REFERENCE_SCRIPT = HERE / "pyodide_reference.mjs"

@@ -5,8 +5,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from fixtures import PythonTest
-from references import native_programs, output_of
+from .fixtures import PythonTest
+from .references import native_programs, output_of
 
 EVALUATOR = Path(__file__).with_name("docstring_examples.py").read_text()
 KNOWN_DIFFERENCES = {

@@ -1,6 +1,6 @@
 """A task that is blocked inside synchronous Python survives the loss of all nodes."""
 
-from fixtures import PythonTest, shared_cluster, unique
+from .fixtures import PythonTest, shared_cluster, unique
 
 # The call waits below C frames: sorted(), a generator and a cache. A replay would send the first request again.
 PROGRAM = """

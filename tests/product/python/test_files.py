@@ -8,8 +8,8 @@ import tempfile
 from pathlib import Path
 from textwrap import dedent
 
-import fixtures
-from references import native_programs, output_of
+from . import fixtures
+from .references import native_programs, output_of
 
 ERRNO = """
 import errno, os

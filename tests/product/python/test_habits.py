@@ -5,7 +5,7 @@ import tomllib
 from pathlib import Path
 from textwrap import dedent
 
-from fixtures import PythonTest, plain_node, unique
+from .fixtures import PythonTest, plain_node, unique
 
 SCRIPT_SETUP = """
 import asyncio, os, pathlib, subprocess, sys, time

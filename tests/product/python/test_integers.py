@@ -5,9 +5,9 @@ import sys
 from collections import Counter
 from pathlib import Path
 
-import integer_programs
-from fixtures import IS_SOAK, SEED, PythonTest
-from references import native_programs, output_of
+from . import integer_programs
+from .fixtures import IS_SOAK, SEED, PythonTest
+from .references import native_programs, output_of
 
 EVALUATOR = Path(integer_programs.__file__).read_text()
 BATCH_SIZE = 2000

@@ -2,7 +2,7 @@
 
 import random
 
-from fixtures import IS_SOAK, SEED, PythonTest
+from .fixtures import IS_SOAK, SEED, PythonTest
 
 PROGRAM = """
 import asyncio, gc, time, urllib.request

@@ -4,9 +4,10 @@ import os
 import sys
 from textwrap import dedent
 
-import fixtures
-from test_files import ERRNO
-from testbed import ROOT
+from tests.harness.testbed import ROOT
+
+from . import fixtures
+from .test_files import ERRNO
 
 
 class Names(fixtures.PythonTest):
@@ -46,7 +47,7 @@ class Names(fixtures.PythonTest):
     def test_tools_with_similar_names_stay_apart(self):
         tools = {"s": ["a-b", "a_b", "x__both", "x__outer"], "s__x": ["both", "inner"]}
         config = "".join(
-            f"[mcp_servers.{server}]\ncommand = '{sys.executable}'\nargs = {[f'{ROOT}/tests/tools/server.py', '.', *names]}\n"
+            f"[mcp_servers.{server}]\ncommand = '{sys.executable}'\nargs = {[f'{ROOT}/tests/harness/mcp_servers/server.py', '.', *names]}\n"
             for server, names in tools.items()
         )
         with fixtures.PythonNode(config=config) as node:

@@ -4,9 +4,10 @@ import gzip
 import threading
 from textwrap import dedent
 
-import fixtures
-from testbed import TIMEOUT_SECS, wait_until
-from web_server import WebServer
+from tests.harness.testbed import TIMEOUT_SECS, wait_until
+
+from . import fixtures
+from .web_server import WebServer
 
 # Each defines `send`, which keeps cookies and follows redirects, and the library's exceptions.
 LIBRARIES = {

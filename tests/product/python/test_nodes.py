@@ -5,9 +5,10 @@ import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from fixtures import IS_SOAK, PythonNode, PythonTest, program, services_config, shared_cluster
-from python_runtime import RuntimeServer
-from testbed import ROOT, Node, wait_until
+from tests.harness.python_runtime import RuntimeServer
+from tests.harness.testbed import ROOT, Node, wait_until
+
+from .fixtures import IS_SOAK, PythonNode, PythonTest, program, services_config, shared_cluster
 
 RELEASED_SCRIPT = ROOT.parent / "shared/formats/released.py"
 

@@ -6,8 +6,8 @@ import random
 import struct
 from textwrap import dedent
 
-from client import Task
-from fixtures import PythonTest
+from .client import Task
+from .fixtures import PythonTest
 
 
 class NotebookTest(PythonTest):

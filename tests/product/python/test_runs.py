@@ -3,8 +3,8 @@
 import json
 import re
 
-from client import Client, Task
-from fixtures import IS_SOAK, PythonNode, PythonTest, unique
+from .client import Client, Task
+from .fixtures import IS_SOAK, PythonNode, PythonTest, unique
 
 MILLION_ROWS = """
 import numpy as np, pandas as pd

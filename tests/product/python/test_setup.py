@@ -8,10 +8,11 @@ import zipfile
 from collections import Counter
 from pathlib import Path
 
-from client import Client
-from fixtures import IS_SOAK, PythonCluster, PythonNode, program, python_config, shared_cluster
-from python_runtime import RuntimeServer, runtime_directory
-from testbed import wait_until
+from tests.harness.python_runtime import RuntimeServer, runtime_directory
+from tests.harness.testbed import wait_until
+
+from .client import Client
+from .fixtures import IS_SOAK, PythonCluster, PythonNode, program, python_config, shared_cluster
 
 SIX_WHEEL = "six-1.17.0-py2.py3-none-any.whl"
 TOKYO_OFFSET = "import datetime, zoneinfo\ndatetime.datetime(2026, 1, 1, tzinfo=zoneinfo.ZoneInfo('Asia/Tokyo')).strftime('%z')"

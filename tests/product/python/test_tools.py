@@ -3,8 +3,9 @@
 import json
 from textwrap import dedent
 
-import fixtures
-from testbed import wait_until
+from tests.harness.testbed import wait_until
+
+from . import fixtures
 
 # Each program evaluates to the result of its one CALL.
 CALL_FORMS = [

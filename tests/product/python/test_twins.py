@@ -6,9 +6,10 @@ import random
 from collections import Counter
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 
-from fixtures import IS_SOAK, SEED, PythonNode, PythonTest, shared_cluster, unique
-from random_programs import SETUP, SUMMARY, random_run
-from testbed import wait_until
+from tests.harness.testbed import wait_until
+
+from .fixtures import IS_SOAK, SEED, PythonNode, PythonTest, shared_cluster, unique
+from .random_programs import SETUP, SUMMARY, random_run
 
 PROGRAMS = int(os.environ.get("PYTHON_TWINS", 200 if IS_SOAK else 2))
 # The programs of a batch advance together, so that they share each drain and kill.

@@ -11,9 +11,10 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from client import Client
-from fixtures import program, python_config
-from testbed import ROOT, Cluster, wait_until
+from tests.harness.testbed import ROOT, Cluster, wait_until
+
+from .client import Client
+from .fixtures import program, python_config
 
 JS = {"language": "javascript"}
 # V8 15.2 lacks this function.

@@ -2,7 +2,7 @@
 
 import statistics
 
-from fixtures import PythonTest
+from .fixtures import PythonTest
 
 
 class Worker(PythonTest):

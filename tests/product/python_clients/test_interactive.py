@@ -3,11 +3,12 @@
 import shutil
 from types import SimpleNamespace
 
-import browser
-import fixtures
-import terminal
 from playwright.sync_api import expect, sync_playwright
-from testbed import TIMEOUT_SECS, wait_until
+
+from tests.harness.testbed import TIMEOUT_SECS, wait_until
+from tests.product.console import browser
+from tests.product.python import fixtures
+from tests.product.terminal import terminal
 
 
 class ReplTest(terminal.TerminalTest, fixtures.PythonTest):

@@ -8,13 +8,14 @@ import sys
 import tempfile
 from pathlib import Path
 
-import fixtures
 import mcp_v8
-from client import REQUEST_TIMEOUT_SECS
 from mcp_v8 import deepagents, pydantic_ai
 from pydantic_ai import Agent
 from pydantic_ai.messages import ModelResponse, TextPart, ToolCallPart
 from pydantic_ai.models.function import FunctionModel
+
+from tests.product.python import fixtures
+from tests.product.python.client import REQUEST_TIMEOUT_SECS
 
 SUM = "sum(row['total'] for row in tools.orders(customer='c1'))"
 

@@ -2,10 +2,11 @@
 
 import json
 
-import fixtures
-from client import Client
-from testbed import Node
 from tokenizers import Tokenizer
+
+from tests.harness.testbed import Node
+from tests.product.python import fixtures
+from tests.product.python.client import Client
 
 ADDED_TOKENS_MAX = 400
 

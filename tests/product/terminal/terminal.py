@@ -8,7 +8,8 @@ import unittest
 from pathlib import Path
 
 import pexpect
-from testbed import Cluster, Node
+
+from tests.harness.testbed import Cluster, Node
 
 TIMEOUT_SECS = 120
 COLUMNS = 70
@@ -47,7 +48,7 @@ def gate(name: str) -> str:
 
 
 class TerminalTest(unittest.TestCase):
-    program: str
+    program = os.environ["PROGRAM"]
 
     @classmethod
     def setUpClass(cls) -> None:

@@ -8,8 +8,10 @@ from contextlib import closing
 from typing import Any
 
 import pexpect
-from terminal import COLUMNS, TIMEOUT_SECS, TerminalTest, gate
-from testbed import ScriptedModel, wait_until
+
+from tests.harness.testbed import ScriptedModel, wait_until
+
+from .terminal import COLUMNS, TIMEOUT_SECS, TerminalTest, gate
 
 LATER = {"code": "1", "delay_ms": 3_600_000}
 

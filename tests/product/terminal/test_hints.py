@@ -3,7 +3,7 @@
 import re
 import shlex
 
-from terminal import TerminalTest
+from .terminal import TerminalTest
 
 
 class HintTest(TerminalTest):

@@ -2,7 +2,7 @@
 
 import json
 
-from terminal import Terminal, TerminalTest
+from .terminal import Terminal, TerminalTest
 
 UP = "\x1b[A"
 

@@ -8,9 +8,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from testbed import LOG_TAIL_CHARACTERS, ROOT, TIMEOUT_SECS
-
-from documentation import BLOCK, matches
+from tests.documentation import BLOCK, matches
+from tests.harness.testbed import LOG_TAIL_CHARACTERS, ROOT, TIMEOUT_SECS
 
 PROGRAM = os.environ["PROGRAM"]
 

@@ -4,8 +4,9 @@ import re
 import subprocess
 import unittest
 
-from pages import PROGRAM
-from testbed import ROOT
+from tests.harness.testbed import ROOT
+
+from .pages import PROGRAM
 
 PAGES = sorted((ROOT / "docs").rglob("*.md"))
 

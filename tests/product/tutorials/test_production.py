@@ -6,8 +6,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from pages import PROGRAM, blocks_of, run_blocks
-from testbed import ROOT, Cluster, Node, Process, reserve_port, wait_until
+from tests.harness.testbed import ROOT, Cluster, Node, Process, reserve_port, wait_until
+
+from .pages import PROGRAM, blocks_of, run_blocks
 
 # A node with default settings has enough slots and space, a correct clock and one version.
 PASSED_BY_DEFAULT = ("runs_max", "disk_free_bytes", "clock_offset", ".version")

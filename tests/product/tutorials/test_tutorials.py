@@ -5,11 +5,11 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from pages import blocks_of, run_blocks
-from python_runtime import RuntimeServer, runtime_directory
-from testbed import RELAXED_TIMING, ScriptedModel
+from tests.documentation import own_network
+from tests.harness.python_runtime import RuntimeServer, runtime_directory
+from tests.harness.testbed import RELAXED_TIMING, ScriptedModel
 
-from documentation import own_network
+from .pages import blocks_of, run_blocks
 
 FAULTY_LINE = "return sum(price for price, quantity in items)"
 LOOP = "result = 0\n    for price, quantity in items:\n        result += price * quantity\n    return result"

@@ -20,7 +20,10 @@ struct StandIn {
 
 impl StandIn {
     async fn start() -> Self {
-        let program = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/models/standin.py");
+        let program = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../tests/harness/model_server/standin.py"
+        );
         let mut process = Command::new("python3")
             .args([program, "--until-stdin-closes"])
             .stdin(Stdio::piped())

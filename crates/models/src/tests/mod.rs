@@ -1,4 +1,4 @@
-//! Tests against the stand-in server in `tests/models`, and of the parts that need no server.
+//! Tests against the stand-in server in `tests/harness/model_server`, and of the parts that need no server.
 
 mod calls;
 mod configuration;

@@ -1,11 +1,11 @@
-//! The client's side of `tests/models/recordings`, which serves recorded streams and judges the results.
+//! The client's side of `tests/interop/models/recordings.py`, which serves recorded streams and judges the results.
 
 use serde_json::json;
 
 use super::*;
 
 #[tokio::test]
-#[ignore = "tests/models/recordings runs it"]
+#[ignore = "tests/interop/models/recordings.py runs it"]
 async fn replays_recorded_streams() {
     let path = std::env::var("REPLAY_FILE").expect("REPLAY_FILE names the list of cases");
     let (url, names): (String, Vec<String>) =

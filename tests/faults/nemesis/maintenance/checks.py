@@ -14,7 +14,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from history import History, Operation, of_kind
+from ..history import History, Operation, of_kind
 
 STATELESS = "(stateless)"
 INTERRUPTED = "run_interrupted"

@@ -2,12 +2,11 @@
 
 import time
 
-from client import Reply
-from history import History, Json, Operation, observation
-from nodes import Node
-from timing import now, poll
-
-from maintenance.cluster import ManagedCluster
+from ..client import Reply
+from ..history import History, Json, Operation, observation
+from ..nodes import Node
+from ..timing import now, poll
+from .cluster import ManagedCluster
 
 IDLE_SECS = 8
 

@@ -7,15 +7,17 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-import network
-from client import Endpoint
-from history import Json
-from nodes import HERE, ONCE_PORT, Cluster, Node
-from options import Options
-from timing import LivenessError, poll
+from tests.harness.testbed import ROOT
+
+from .. import network
+from ..client import Endpoint
+from ..history import Json
+from ..nodes import ONCE_PORT, Cluster, Node
+from ..options import Options
+from ..timing import LivenessError, poll
 
 BACKUP_SECS = 10
-CLOCK_SOURCE = HERE.parent / "it" / "tasks" / "skewed_clock.c"
+CLOCK_SOURCE = ROOT / "tests/it/tasks/skewed_clock.c"
 
 
 class RecoveryNode(Node):

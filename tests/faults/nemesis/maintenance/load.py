@@ -9,14 +9,13 @@ from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from random import Random
 
-from client import Endpoint
-from history import History, Json, Operation, observation
-from network import HUB_ADDRESS
-from nodes import ONCE_PORT, Node
-from timing import LivenessError, join, now, spawn
-
-from maintenance.checks import STATELESS, is_retryable_refusal
-from maintenance.cluster import ManagedCluster
+from ..client import Endpoint
+from ..history import History, Json, Operation, observation
+from ..network import HUB_ADDRESS
+from ..nodes import ONCE_PORT, Node
+from ..timing import LivenessError, join, now, spawn
+from .checks import STATELESS, is_retryable_refusal
+from .cluster import ManagedCluster
 
 # Two of the callers share a session, so that runs also wait in its queue.
 CALLER_SESSIONS = ("s1", "s1", "s2", STATELESS)

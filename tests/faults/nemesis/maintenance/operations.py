@@ -9,17 +9,16 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from random import Random
 
-from history import History, Operation, observation
-from nodes import Node
-from report import Report, find_anomalies, save_history
-from timing import now, poll
-
-from maintenance import checks
-from maintenance.checks import STATELESS
-from maintenance.clocks import ClockProbe
-from maintenance.cluster import ManagedCluster, blob_files
-from maintenance.load import LARGE_FILE_BYTES, Load, Run
-from maintenance.recovery import Auditor
+from ..history import History, Operation, observation
+from ..nodes import Node
+from ..report import Report, find_anomalies, save_history
+from ..timing import now, poll
+from . import checks
+from .checks import STATELESS
+from .clocks import ClockProbe
+from .cluster import ManagedCluster, blob_files
+from .load import LARGE_FILE_BYTES, Load, Run
+from .recovery import Auditor
 
 SECRET = "MCP_V8_CLUSTER_SECRET"
 SECONDARY_SECRET = "MCP_V8_CLUSTER_SECONDARY_SECRET"

@@ -6,14 +6,13 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-import network
-from client import Reply
-from history import History, Json, observation
-from nodes import Node
-from timing import now, poll
-
-from maintenance.cluster import BACKUP_SECS, ManagedCluster, committed_index
-from maintenance.load import READ, Load
+from .. import network
+from ..client import Reply
+from ..history import History, Json, observation
+from ..nodes import Node
+from ..timing import now, poll
+from .cluster import BACKUP_SECS, ManagedCluster, committed_index
+from .load import READ, Load
 
 
 class Auditor:

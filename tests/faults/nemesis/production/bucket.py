@@ -3,7 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
 
-from seaweedfs import SeaweedFs
+from tests.harness.seaweedfs import SeaweedFs
 
 LIVE_PREFIX = "live/"
 DAMAGES = ("delete", "corrupt", "truncate")

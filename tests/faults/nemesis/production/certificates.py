@@ -5,7 +5,7 @@ import ssl
 import subprocess
 from pathlib import Path
 
-from nodes import RAFT_PORT, Node
+from ..nodes import RAFT_PORT, Node
 
 DEFECTS = ("no clientAuth", "no serverAuth", "wrong name", "unknown CA")
 

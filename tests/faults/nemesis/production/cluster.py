@@ -3,20 +3,21 @@
 import re
 from pathlib import Path
 
-from client import Endpoint
-from conda_fixtures import conda_program
-from maintenance.cluster import ManagedCluster
-from maintenance.operations import SECRET
-from nodes import HERE, HTTP_PORT, Node
-from options import Options
-from seaweedfs import BUCKET
+from tests.harness.conda_fixtures import conda_program
+from tests.harness.seaweedfs import BUCKET
+from tests.harness.testbed import ROOT
 
-from production.bucket import LIVE_PREFIX, Bucket
-from production.certificates import Authority
-from production.relay import Relay
-from production.responses import NET_TABLES
+from ..client import Endpoint
+from ..maintenance.cluster import ManagedCluster
+from ..maintenance.operations import SECRET
+from ..nodes import HTTP_PORT, Node
+from ..options import Options
+from .bucket import LIVE_PREFIX, Bucket
+from .certificates import Authority
+from .relay import Relay
+from .responses import NET_TABLES
 
-NGINX_CONFIG = HERE.parents[1] / "deploy" / "nginx.conf"
+NGINX_CONFIG = ROOT / "deploy/nginx.conf"
 # The shortest period. The leader lists the archive every 12 periods, and a recovery waits for three.
 CLAIM_SECS = 1
 

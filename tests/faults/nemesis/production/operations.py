@@ -11,19 +11,18 @@ from concurrent.futures import ThreadPoolExecutor
 from random import Random
 from typing import TypeVar
 
-from history import History
-from maintenance.load import LARGE_FILE_BYTES
-from maintenance.operations import Operator, announce
-from nodes import Node
-from report import Report
-from timing import join, now, poll, spawn
-
-from production.bucket import DAMAGES
-from production.certificates import DEFECTS
-from production.cluster import ProductionCluster
-from production.relay import CUTS
-from production.responses import LOSSES, RULES, LossyService, Payment
-from production.throttle import Throttle
+from ..history import History
+from ..maintenance.load import LARGE_FILE_BYTES
+from ..maintenance.operations import Operator, announce
+from ..nodes import Node
+from ..report import Report
+from ..timing import join, now, poll, spawn
+from .bucket import DAMAGES
+from .certificates import DEFECTS
+from .cluster import ProductionCluster
+from .relay import CUTS
+from .responses import LOSSES, RULES, LossyService, Payment
+from .throttle import Throttle
 
 Variant = TypeVar("Variant")
 ARCHIVE_FAULTS = list(itertools.product(DAMAGES, ("log", "snapshot")))

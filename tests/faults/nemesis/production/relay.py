@@ -7,10 +7,9 @@ import struct
 from collections.abc import Iterator
 from typing import Literal
 
-from network import HUB_ADDRESS
-from timing import spawn
-
-from production.throttle import Throttle
+from ..network import HUB_ADDRESS
+from ..timing import spawn
+from .throttle import Throttle
 
 Cut = Literal["reset", "silence"]
 CUTS: tuple[Cut, ...] = ("reset", "silence")

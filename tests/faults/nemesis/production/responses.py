@@ -5,11 +5,11 @@ import itertools
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from client import Reply
-from history import Json
-from maintenance.cluster import ManagedCluster
-from network import HUB_ADDRESS
-from timing import spawn
+from ..client import Reply
+from ..history import Json
+from ..maintenance.cluster import ManagedCluster
+from ..network import HUB_ADDRESS
+from ..timing import spawn
 
 RULES = {
     "plain": "",

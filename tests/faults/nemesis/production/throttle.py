@@ -4,7 +4,7 @@ import re
 import threading
 from collections import Counter
 
-from timing import now
+from ..timing import now
 
 # The S3 client never pipelines, so a request starts at the start of a TCP read.
 REQUEST_LINE = re.compile(rb"(GET|HEAD|PUT|POST|DELETE) (/[^ ?]*)\S* HTTP/1\.1\r\n")

@@ -12,11 +12,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from random import Random
 
-from history import History, Json, Operation, by_name, observation, of_kind
-from nodes import Node
-from timing import join, poll, spawn
-
-from workloads.base import InconclusiveError, Workload, lost_its_node
+from ..history import History, Json, Operation, by_name, observation, of_kind
+from ..nodes import Node
+from ..timing import join, poll, spawn
+from .base import InconclusiveError, Workload, lost_its_node
 
 TOOLS = ("edit", "bash", "run_js")
 INTERRUPTED = "interrupted, outcome unknown, workspace unchanged"

@@ -13,11 +13,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from random import Random
 
-from history import History, Json, Operation, by_name, observation, of_kind
-from nodes import Node
-from timing import STARTED
-
-from workloads.base import InconclusiveError, Workload, lost_its_node
+from ..history import History, Json, Operation, by_name, observation, of_kind
+from ..nodes import Node
+from ..timing import STARTED
+from .base import InconclusiveError, Workload, lost_its_node
 
 
 def is_running(pid: int | str) -> bool:

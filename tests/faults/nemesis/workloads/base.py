@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from random import Random
 
-from client import Reply
-from history import History, Json, Operation
-from nodes import Cluster, Node
-from timing import LivenessError, join, now, sleep_until, spawn
+from ..client import Reply
+from ..history import History, Json, Operation
+from ..nodes import Cluster, Node
+from ..timing import LivenessError, join, now, sleep_until, spawn
 
 CLIENTS_MAX = 300
 FINAL_TASK_STATUSES = ("succeeded", "failed", "cancelled", "dead")

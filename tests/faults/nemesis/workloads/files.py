@@ -9,11 +9,10 @@ from collections.abc import Iterator
 from functools import partial
 from random import Random
 
-from history import Access, History, Operation, by_name, check_real_time_order, of_kind
-from nodes import Node
-from timing import join, spawn
-
-from workloads.base import Workload
+from ..history import Access, History, Operation, by_name, check_real_time_order, of_kind
+from ..nodes import Node
+from ..timing import join, spawn
+from .base import Workload
 
 ABSENT = "absent"
 

@@ -12,11 +12,10 @@ from datetime import datetime
 from functools import partial
 from random import Random
 
-from history import Access, History, Json, Operation, by_name, check_real_time_order, of_kind
-from nodes import Node
-from timing import join, now, spawn
-
-from workloads.base import Workload
+from ..history import Access, History, Json, Operation, by_name, check_real_time_order, of_kind
+from ..nodes import Node
+from ..timing import join, now, spawn
+from .base import Workload
 
 SETUP = """
 import fs from "node:fs";

@@ -10,12 +10,11 @@ from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from random import Random
 
-from history import History, Json, Operation, by_name, observation, of_kind
-from network import HUB_ADDRESS
-from nodes import KEYED_PORT, ONCE_PORT, Node
-from timing import spawn
-
-from workloads.base import Workload
+from ..history import History, Json, Operation, by_name, observation, of_kind
+from ..network import HUB_ADDRESS
+from ..nodes import KEYED_PORT, ONCE_PORT, Node
+from ..timing import spawn
+from .base import Workload
 
 CALLS = 3
 KEYED_CALL = 1

@@ -19,12 +19,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
 
-from history import History, Operation, by_name, combined_outcome, observation, of_kind
-from nodes import Cluster, Node
-from timing import join, now, poll, spawn
-
-from workloads.agents import AgentWorkload, step
-from workloads.base import InconclusiveError
+from ..history import History, Operation, by_name, combined_outcome, observation, of_kind
+from ..nodes import Cluster, Node
+from ..timing import join, now, poll, spawn
+from .agents import AgentWorkload, step
+from .base import InconclusiveError
 
 AGENTS = ("first", "second")
 PERSON = "person"

@@ -9,10 +9,9 @@ from collections.abc import Iterator
 from functools import partial
 from random import Random
 
-from history import Access, History, Operation, by_name, check_real_time_order, of_kind
-from nodes import Node
-
-from workloads.base import Workload
+from ..history import Access, History, Operation, by_name, check_real_time_order, of_kind
+from ..nodes import Node
+from .base import Workload
 
 NAMES = ("a", "b")
 

@@ -4,14 +4,16 @@ import sys
 import tempfile
 import unittest
 
-from applications import APPS, write_json
-from testbed import ROOT
+from tests.harness.testbed import ROOT
+
+from .applications import APPS, write_json
 
 
 def server_list(directory, name):
     """Writes a file for --mcp-servers that has one server."""
     file = directory / "servers.json"
-    write_json(file, {"mcpServers": {name: {"command": sys.executable, "args": [f"{ROOT}/tests/tools/server.py", str(directory)]}}})
+    script = f"{ROOT}/tests/harness/mcp_servers/server.py"
+    write_json(file, {"mcpServers": {name: {"command": sys.executable, "args": [script, str(directory)]}}})
     return file
 
 

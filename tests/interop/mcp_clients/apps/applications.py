@@ -7,11 +7,12 @@ import sys
 import tempfile
 from pathlib import Path
 
-import nodes
-from manual import code_block, substitute
-from model_apis import AnthropicMessages, GeminiContents, OpenAiResponses, OpenAiScripts
-from npm_fixtures import npm_fixture
-from testbed import Process
+from tests.harness.manual import code_block, substitute
+from tests.harness.npm_fixtures import npm_fixture
+from tests.harness.testbed import Process
+
+from ..configured_nodes import PROGRAM
+from .model_apis import AnthropicMessages, GeminiContents, OpenAiResponses, OpenAiScripts
 
 MODEL_KEY = "made-up-key"
 MANUAL_FLAGS = ("--mcp-replies", "text")
@@ -39,7 +40,7 @@ class App:
         self.home = Path(home)
         self.project = Path(tempfile.mkdtemp(prefix="project-", dir=home))
         programs = Path(tempfile.mkdtemp(prefix="bin-", dir=home))
-        (programs / "mcp-v8").symlink_to(nodes.program)
+        (programs / "mcp-v8").symlink_to(PROGRAM)
         (programs / self.command).symlink_to(npm_fixture("mcp-apps") / "node_modules" / self.executable)
         # A node would adopt a data directory that it finds in the machine's temporary directory.
         temporary = self.home / "tmp"

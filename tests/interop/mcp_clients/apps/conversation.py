@@ -8,7 +8,7 @@ import contextlib
 import json
 import queue
 
-from local_server import Handler, LocalServer
+from ..local_server import Handler, LocalServer
 
 
 class ModelServer(LocalServer):

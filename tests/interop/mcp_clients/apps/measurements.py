@@ -3,7 +3,7 @@
 import atexit
 from collections import defaultdict
 
-from applications import APPS
+from .applications import APPS
 
 _measurements = defaultdict(dict)
 

@@ -3,11 +3,11 @@
 import json
 import shlex
 
-from app_test import AppTest
-from applications import ClaudeCode, CodexInEditor, GeminiCli, Opencode, write_json
-from conversation import Conversation
-from measurements import record
-from nodes import BalancedCluster
+from ..configured_nodes import BalancedCluster
+from .app_test import AppTest
+from .applications import ClaudeCode, CodexInEditor, GeminiCli, Opencode, write_json
+from .conversation import Conversation
+from .measurements import record
 
 
 class Forms(AppTest):

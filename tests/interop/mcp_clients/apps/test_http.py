@@ -4,11 +4,11 @@ import json
 import re
 import time
 
-from app_test import AppTest
-from applications import APPS
-from conversation import Conversation
-from measurements import record
-from nodes import BalancedCluster
+from ..configured_nodes import BalancedCluster
+from .app_test import AppTest
+from .applications import APPS
+from .conversation import Conversation
+from .measurements import record
 
 # Longer than the default timeout of the TypeScript SDK, which is 60 s.
 LONG_WAIT_SECS = 75

@@ -2,9 +2,10 @@
 
 import json
 
-from app_test import AppTest
-from conversation import Conversation
-from manual import code_block, substitute
+from tests.harness.manual import code_block, substitute
+
+from .app_test import AppTest
+from .conversation import Conversation
 
 
 def add_readme_entry(app):

@@ -1,8 +1,8 @@
 """The user can read why mcp-v8 refuses a client whose MCP servers differ from those of the running node."""
 
-from app_test import AppTest, server_list
-from applications import ClaudeCode, Codex, GeminiCli, Opencode
-from conversation import Conversation, ModelServer
+from .app_test import AppTest, server_list
+from .applications import ClaudeCode, Codex, GeminiCli, Opencode
+from .conversation import Conversation, ModelServer
 
 # No client has this flag in its settings, so it can only come from the error.
 REMEDY = "--directory-path"

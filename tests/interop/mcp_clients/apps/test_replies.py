@@ -2,12 +2,12 @@
 
 from dataclasses import dataclass
 
-from app_test import AppTest
-from applications import CodexWithScripts
-from conversation import Conversation
-from images import PNG_PREFIX, black_png, png_size
-from measurements import record
-from nodes import PythonNode
+from ..configured_nodes import PythonNode
+from ..images import PNG_PREFIX, black_png, png_size
+from .app_test import AppTest
+from .applications import CodexWithScripts
+from .conversation import Conversation
+from .measurements import record
 
 
 @dataclass

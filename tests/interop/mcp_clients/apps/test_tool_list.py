@@ -2,10 +2,10 @@
 
 import json
 
-from app_test import AppTest, server_list
-from applications import ClaudeCode, Codex, CodexWithScripts, GeminiCli
-from conversation import Conversation
-from website import Website
+from ..website import Website
+from .app_test import AppTest, server_list
+from .applications import ClaudeCode, Codex, CodexWithScripts, GeminiCli
+from .conversation import Conversation
 
 
 class ToolList(AppTest):

@@ -4,9 +4,10 @@ import json
 from pathlib import Path
 from typing import NamedTuple
 
-import nodes
-from npm_fixtures import npm_fixture
-from testbed import Process, wait_until
+from tests.harness.npm_fixtures import npm_fixture
+from tests.harness.testbed import Process, wait_until
+
+from ..configured_nodes import PROGRAM
 
 
 class Sdk(NamedTuple):
@@ -22,7 +23,7 @@ APPROVE = {"action": "accept", "content": {"approve": True}}
 
 
 def stdio(*flags):
-    return {"command": str(nodes.program), "args": flags, "env": {"MCP_V8_VERIFY_STATES": "false"}}
+    return {"command": PROGRAM, "args": flags, "env": {"MCP_V8_VERIFY_STATES": "false"}}
 
 
 def remote(url, key):

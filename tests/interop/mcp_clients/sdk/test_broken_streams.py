@@ -2,10 +2,11 @@
 
 import unittest
 
-from nodes import BalancedCluster
-from sdk_client import SDK_1, SDK_2, Sdk, SdkClient, call, through_proxy
-from testbed import wait_until
-from tool_results import text_of
+from tests.harness.testbed import wait_until
+
+from ..configured_nodes import BalancedCluster
+from ..tool_results import text_of
+from .sdk_client import SDK_1, SDK_2, Sdk, SdkClient, call, through_proxy
 
 
 class BrokenStreams(unittest.TestCase):

@@ -4,18 +4,19 @@ import json
 import unittest
 import uuid
 
-import nodes
-from npm_fixtures import npm_fixture
-from sdk_client import SDK_1, SDK_2, SDK_2_MODERN, SdkClient, call, remote, stdio
-from testbed import Node, Process, reserve_port
-from tool_results import text_of
+from tests.harness.npm_fixtures import npm_fixture
+from tests.harness.testbed import Node, Process, reserve_port
+
+from ..configured_nodes import PROGRAM
+from ..tool_results import text_of
+from .sdk_client import SDK_1, SDK_2, SDK_2_MODERN, SdkClient, call, remote, stdio
 
 
 class Transports(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         sse_port = reserve_port()
-        node = cls.enterClassContext(Node(nodes.program, "--auth=keys", f"--sse-port={sse_port}"))
+        node = cls.enterClassContext(Node(PROGRAM, "--auth=keys", f"--sse-port={sse_port}"))
         cls.key = node.create_key("user")
         cls.mcp_url = f"{node.url}/mcp"
         cls.sse_url = f"http://127.0.0.1:{sse_port}/sse"
@@ -48,7 +49,7 @@ class Transports(unittest.TestCase):
                 self.assertEqual(result["structuredContent"]["notes"], [f"Session `{session}` is new."])
 
     def test_url_overrides_the_default_of_the_node(self):
-        node = self.enterContext(Node(nodes.program, "--mcp-replies=text"))
+        node = self.enterContext(Node(PROGRAM, "--mcp-replies=text"))
         for query, is_structured in ("", False), ("?replies=structured", True):
             with self.subTest(query), SdkClient(SDK_1, {"url": f"{node.url}/mcp{query}"}, call("run_js", code="1 + 2")) as client:
                 [result] = client.results()

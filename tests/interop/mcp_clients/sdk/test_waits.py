@@ -2,9 +2,9 @@
 
 import unittest
 
-from nodes import BalancedCluster
-from sdk_client import APPROVE, SDK_1, SDK_2, SDK_2_MODERN, Sdk, SdkClient, call, remote, through_proxy
-from tool_results import text_of
+from ..configured_nodes import BalancedCluster
+from ..tool_results import text_of
+from .sdk_client import APPROVE, SDK_1, SDK_2, SDK_2_MODERN, Sdk, SdkClient, call, remote, through_proxy
 
 PROTOCOLS = ("2024-11-05", "2025-03-26", "2025-06-18", "2025-11-25", "2026-07-28")
 DENY = {"action": "accept", "content": {"approve": False, "reason": "too expensive"}}

@@ -4,10 +4,11 @@ import json
 import shutil
 import urllib.request
 
-from manual import code_block, substitute
-from nodes import PythonNode
-from npm_fixtures import npm_fixture
-from testbed import TIMEOUT_SECS
+from tests.harness.manual import code_block, substitute
+from tests.harness.npm_fixtures import npm_fixture
+from tests.harness.testbed import TIMEOUT_SECS
+
+from ..configured_nodes import PythonNode
 
 PROGRAMS = {
     "@playwright/mcp": "playwright-mcp",

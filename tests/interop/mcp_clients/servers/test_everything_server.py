@@ -6,10 +6,11 @@ import tempfile
 import unittest
 from pathlib import Path
 
-import nodes
-from reference_node import Owner, installed
-from testbed import Node
-from tool_results import images_of, text_of
+from tests.harness.testbed import Node
+
+from ..configured_nodes import PROGRAM
+from ..tool_results import images_of, text_of
+from .reference_node import Owner, installed
 
 COMMAND = "mcp-server-everything"
 
@@ -21,7 +22,7 @@ class EverythingServer(unittest.TestCase):
         servers.write_text(json.dumps({"mcpServers": {"everything": {"command": COMMAND}}}))
         path = f"{installed(COMMAND).parent}:{os.environ['PATH']}"
         environment = {"PATH": path, "MCP_V8_MCP_SERVERS": str(servers), "ANTHROPIC_API_KEY": "made-up-key"}
-        cls.node = cls.enterClassContext(Node(nodes.program, "--auth=keys", environment=environment))
+        cls.node = cls.enterClassContext(Node(PROGRAM, "--auth=keys", environment=environment))
         cls.ana, cls.ben = Owner(cls.node, "ana"), Owner(cls.node, "ben")
 
     def test_results_of_each_type(self):

@@ -5,11 +5,12 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from images import PNG_PREFIX, black_png, png_size
-from reference_node import Owner, ReferenceNode
-from testbed import wait_until
-from tool_results import images_of, text_of
-from website import Website
+from tests.harness.testbed import wait_until
+
+from ..images import PNG_PREFIX, black_png, png_size
+from ..tool_results import images_of, text_of
+from ..website import Website
+from .reference_node import Owner, ReferenceNode
 
 
 class ReferenceServers(unittest.TestCase):

@@ -38,7 +38,7 @@ impl Team {
             "net.pay = {{ hosts = ['{}'], approve = true }}
             tools.approvers = ['teammate', 'outsider']
             agents.owners = ['*']
-            mcp_servers.shop = {{ command = 'python3', args = ['{}/tests/mcp/upstream.py'], roles = ['admin'] }}",
+            mcp_servers.shop = {{ command = 'python3', args = ['{}/tests/harness/mcp_servers/upstream.py'], roles = ['admin'] }}",
             web.host(),
             env!("CARGO_MANIFEST_DIR")
         );

@@ -32,7 +32,8 @@ fn deleted(log: &Path) -> Vec<Value> {
 async fn approved_calls_arrive_once_after_all_nodes_are_killed() {
     let directory = tempfile::tempdir().unwrap();
     let log = directory.path().join("calls.jsonl");
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/mcp/upstream.py");
+    let script =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/harness/mcp_servers/upstream.py");
     let rules = "auth = 'keys'\n[tools]\napprove = ['shop.delete_*']\nsafe = ['shop.*']\n";
     let with_server = format!(
         "{rules}[mcp_servers.shop]\ncommand = 'python3'\nargs = [{script:?}, '--log', {log:?}]\n"

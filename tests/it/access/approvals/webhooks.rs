@@ -1,4 +1,4 @@
-//! The webhooks of approvals and agents during kills and an upgrade. `tests/models/webhooks` checks their signatures.
+//! The webhooks of approvals and agents during kills and an upgrade. `tests/interop/models` checks their signatures.
 
 use serde_json::{Value, json};
 

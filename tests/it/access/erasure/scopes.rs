@@ -12,7 +12,10 @@ use crate::access::{audit, member_of};
 use crate::cluster::fleet::Fleet;
 use crate::support::{can_run_commands, wait_until};
 
-const UPSTREAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/mcp/upstream.py");
+const UPSTREAM: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/tests/harness/mcp_servers/upstream.py"
+);
 const EXEC: &str = "POST /api/exec";
 const SLEEP: &str = "await new Promise((resolve) => setTimeout(resolve, 290000))";
 

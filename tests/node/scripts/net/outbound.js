@@ -1,4 +1,4 @@
-// Connections to other hosts, on a node without network rules. tests/packages/network has the allowed ones.
+// Connections to other hosts, on a node without network rules. tests/interop/npm_network has the allowed ones.
 const assert = require("node:assert");
 const dns = require("node:dns");
 const { once } = require("node:events");

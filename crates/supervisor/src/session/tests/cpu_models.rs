@@ -1,4 +1,4 @@
-//! Twin programs across machines. `tests/emulated/run` starts this test on two CPU models in turn.
+//! Twin programs across machines. `tests/deploy/emulated/run` starts this test on two CPU models in turn.
 //!
 //! A program is split into *legs*. Each start of the test restores the image that the previous start saved, runs one
 //! leg and saves the image. The first start also runs the whole program without a move, and records its output.

@@ -1,4 +1,4 @@
-// What to use instead of a package that needs something that the sandbox lacks. `tests/packages/real/` runs each one.
+// What to use instead of a package that needs something that the sandbox lacks. `tests/interop/npm_workloads/` runs each one.
 
 /** @type {[packages: string, advice: string][]} */
 const ALTERNATIVES = [

@@ -1,0 +1,1 @@
+"""The Python tests. README.md describes the layout."""

@@ -1,0 +1,1 @@
+"""Tests of what a release ships: images, packages, the chart and other CPUs."""

@@ -1,0 +1,1 @@
+"""Tests the Dockerfile, .dockerignore and the Compose files without a container engine."""

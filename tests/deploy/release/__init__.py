@@ -1,0 +1,1 @@
+"""Tests of the release workflow's scripts and binary."""

@@ -1,0 +1,1 @@
+"""Tests of clusters under faults and upgrades."""

@@ -1,0 +1,1 @@
+"""The fault injector. README.md describes its faults and checks."""

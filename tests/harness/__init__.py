@@ -1,0 +1,1 @@
+"""What all suites share: nodes, clusters, stub servers and third-party fixtures."""

@@ -1,0 +1,1 @@
+"""Tests the configurations in deploy/ with HAProxy, nginx and Traefik, and grpcurl."""

@@ -1,0 +1,1 @@
+"""Tests with MCP's TypeScript SDKs, with coding applications, and with the reference servers."""

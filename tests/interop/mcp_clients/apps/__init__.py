@@ -1,0 +1,1 @@
+"""Tests what a scripted model receives in Claude Code, Codex, Gemini CLI and opencode."""

@@ -1,0 +1,1 @@
+"""Tests with MCP's TypeScript SDKs and the Inspector."""

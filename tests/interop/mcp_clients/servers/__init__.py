@@ -1,0 +1,1 @@
+"""Tests the reference servers as the manual configures them."""

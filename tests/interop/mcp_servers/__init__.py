@@ -1,0 +1,1 @@
+"""Tests tool calls to third-party MCP servers."""

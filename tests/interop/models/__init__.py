@@ -1,0 +1,1 @@
+"""Tests the model protocols. README.md describes the checks."""

@@ -1,0 +1,1 @@
+"""Tests real packages and package managers from npm's configured registry."""

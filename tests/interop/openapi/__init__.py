@@ -1,0 +1,1 @@
+"""Checks the OpenAPI document and the MCP tool list with third-party tools."""

@@ -1,0 +1,1 @@
+"""Tests the retries of real client libraries against a host that loses responses."""

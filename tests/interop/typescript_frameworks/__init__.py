@@ -1,0 +1,1 @@
+"""Tests the TypeScript package with real frameworks, providers and validators."""

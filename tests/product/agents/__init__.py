@@ -1,0 +1,1 @@
+"""Small coding tasks for an agent."""

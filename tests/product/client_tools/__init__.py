@@ -1,0 +1,1 @@
+"""Tests calls from code to a client's functions, on three nodes with API keys."""

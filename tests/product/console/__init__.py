@@ -1,0 +1,1 @@
+"""Tests the web console in Chromium."""

@@ -1,0 +1,15 @@
+"""Starts the cluster and the browser that all tests share."""
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from .browser import shared_fixtures
+
+
+@pytest.fixture(scope="package", autouse=True)
+def cluster_and_browser() -> Iterator[None]:
+    with shared_fixtures(Path(os.environ["PROGRAM"])):
+        yield

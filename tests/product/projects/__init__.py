@@ -1,0 +1,1 @@
+"""Compares applies and undos of an agent's changes with git."""

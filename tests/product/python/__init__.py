@@ -1,0 +1,1 @@
+"""Tests Python runs. README.md describes the fixtures and the sizes."""

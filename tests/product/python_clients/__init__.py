@@ -1,0 +1,1 @@
+"""Tests Python runs through the libraries, the REPL and the console."""

@@ -1,0 +1,1 @@
+"""Tests the command line in a pseudo-terminal."""

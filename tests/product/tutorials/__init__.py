@@ -1,0 +1,1 @@
+"""Runs the tutorials and the production checklist as they are written."""

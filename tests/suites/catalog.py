@@ -11,6 +11,7 @@ from pathlib import Path, PurePath
 ROOT = Path(__file__).resolve().parents[2]
 FIRST_TIER = "first"
 PYTEST_GROUP = "pytest"
+PROFILES = ("dev", "release")
 SCHEDULES = ("parallel", "alone", "during-build")
 
 
@@ -33,13 +34,15 @@ class Suite:
     tests: Sequence[str] = ()
     # Keys of [binaries]. Each becomes a variable with the binary's path.
     binaries: Sequence[str] = ("PROGRAM",)
+    # One of PROFILES: how the runner, or the command itself, builds the binaries.
+    profile: str = "dev"
     # Keys of [prerequisites].
     needs: Sequence[str] = ()
     # A dependency group in tests/pyproject.toml. The variable PYTHON names an interpreter that has its packages and pytest.
     group: str = ""
     # Patterns of the test files that the command runs without naming them.
     files: Sequence[str] = ()
-    # A key of [parts]: the first tier, or a part of the full tier.
+    # A key of [parts]: the first tier, a part of the full tier, or a part that runs only on request.
     part: str = ""
     # The CPU time that the suite may take with a debug build on a 2 GHz core.
     budget_secs: int = 0
@@ -80,7 +83,7 @@ class Suite:
 
 @dataclass(frozen=True)
 class Binary:
-    # Relative to target/debug.
+    # Relative to the profile's directory, such as target/debug.
     path: str
     # The argument of `cargo build` that selects it.
     target: str
@@ -102,6 +105,9 @@ SUITES: dict[str, Suite] = {name: Suite(name, **fields) for name, fields in _tab
 BINARIES: dict[str, Binary] = {name: Binary(**fields) for name, fields in _tables["binaries"].items()}
 PREREQUISITES: dict[str, Prerequisite] = {name: Prerequisite(**fields) for name, fields in _tables["prerequisites"].items()}
 PARTS: dict[str, str] = _tables["parts"]
+PARTS_ON_REQUEST: list[str] = _tables["parts_on_request"]
+# The suites that `.ci/run --full` runs without arguments. Every test must be in one of them.
+TIER_SUITES: list[Suite] = [suite for suite in SUITES.values() if suite.part not in PARTS_ON_REQUEST]
 FIRST_TIER_BUDGET_SECS: int = _tables["first_tier_budget_secs"]
 HELPERS: list[str] = _tables["helpers"]
 DEPENDENCY_GROUPS: dict[str, list[str]] = tomllib.loads((ROOT / "tests/pyproject.toml").read_text())["dependency-groups"]

@@ -22,9 +22,11 @@ from catalog import (
     HELPERS,
     PARTS,
     PREREQUISITES,
+    PROFILES,
     ROOT,
     SCHEDULES,
     SUITES,
+    TIER_SUITES,
     Suite,
 )
 
@@ -37,7 +39,7 @@ PROJECT_FILES += [f"tests/{category}/__init__.py" for category in CATEGORIES]
 
 
 def suites_of(file: str) -> list[Suite]:
-    return [suite for suite in SUITES.values() if suite.runs(file)]
+    return [suite for suite in TIER_SUITES if suite.runs(file)]
 
 
 def is_test(path: Path) -> bool:
@@ -76,6 +78,8 @@ def tier_problems(suites: Collection[Suite]) -> Iterator[str]:
             yield f"the suite {suite.name} is in neither tier: set its `part` to one of {', '.join(PARTS)}"
         if suite.name in PARTS:
             yield f"the suite {suite.name} has the name of a part: rename it"
+        if suite.profile not in PROFILES:
+            yield f"the suite {suite.name} needs a `profile` among {', '.join(PROFILES)}"
         if suite.budget_secs <= 0:
             yield f"the suite {suite.name} has no budget: set `budget_secs`"
         if suite.schedule not in SCHEDULES or (suite.schedule == "during-build" and suite.binaries):

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import environment
-from catalog import BINARIES, FIRST_TIER, PARTS, PREREQUISITES, ROOT, SUITES, Suite
+from catalog import BINARIES, FIRST_TIER, PARTS, PARTS_ON_REQUEST, PREREQUISITES, ROOT, SUITES, TIER_SUITES, Suite
 from ci_report import Report
 from jobs import Job, Outcome, exit_on_signals, run_jobs
 
@@ -73,7 +73,10 @@ class Pipeline:
         return Job(name, ["bash", "-euc", command], ROOT, self.logs / f"{name}.log", STEP_TIMEOUT_SECS)
 
     def suite(self, suite: Suite) -> Job:
-        return Job(suite.name, ["scripts/test", "--suite", suite.name], ROOT, self.logs / f"{suite.name}.log", suite.timeout_secs)
+        # A release build replaces the debug binaries, and must not go through Clippy, which disables optimisations.
+        variables = dict.fromkeys([*BINARIES, "RUSTC_WORKSPACE_WRAPPER"], "") if suite.profile == "release" else {}
+        command = ["scripts/test", "--suite", suite.name]
+        return Job(suite.name, command, ROOT, self.logs / f"{suite.name}.log", suite.timeout_secs, variables)
 
     def pending(self, suites: Sequence[Suite], *, resumes: bool) -> list[Suite]:
         """Returns the suites to run, longest first, and reports why the others do not run."""
@@ -118,14 +121,16 @@ class Pipeline:
 
 
 def parse_arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog=".ci/run", description=__doc__, epilog=f"The parts are: {', '.join(PARTS)}.", allow_abbrev=False)
+    tier_parts = [part for part in PARTS if part not in PARTS_ON_REQUEST]
+    epilog = f"The parts are: {', '.join(tier_parts)}. Only if named: {', '.join(PARTS_ON_REQUEST)}."
+    parser = argparse.ArgumentParser(prog=".ci/run", description=__doc__, epilog=epilog, allow_abbrev=False)
     parser.add_argument("--full", nargs="*", metavar="NAME", help="run both tiers, or only these parts or suites; skips what has passed")
     parser.add_argument("--restart", action="store_true", help="with --full, also run the suites that have passed with the same sources")
     parser.add_argument("--list", action="store_true", help="print the selected suites instead of running them")
     options = parser.parse_args()
-    names = [FIRST_TIER] if options.full is None else " ".join(options.full).replace(",", " ").split() or list(PARTS)
+    names = [FIRST_TIER] if options.full is None else " ".join(options.full).replace(",", " ").split() or tier_parts
     if unknown := [name for name in names if name not in PARTS and name not in SUITES]:
-        parser.error(f"no part or suite is named {unknown[0]!r}; see .ci/run --full --list")
+        parser.error(f"no part or suite is named {unknown[0]!r}; see scripts/test --list")
     options.suites = [suite for part in PARTS for suite in SUITES.values() if suite.part == part and {suite.name, part} & set(names)]
     return options
 
@@ -144,7 +149,7 @@ def main() -> None:
     with Report() as report:
         pipeline = Pipeline(environment.target_directory() / "ci", source_fingerprint(), report)
         if options.full is None:
-            report.note(f"Left out: the {len(SUITES) - len(options.suites)} suites that .ci/run --full adds")
+            report.note(f"Left out: the {len(TIER_SUITES) - len(options.suites)} suites that .ci/run --full adds")
             if not environment.is_met("docker"):
                 report.note("!!! No container engine is available, so the full tier will skip the image and the packages")
         if suites := pipeline.pending(options.suites, resumes=options.full is not None and not options.restart):

@@ -97,7 +97,7 @@ def python_with(group: str) -> Path:
 
 
 @cache
-def binary(variable: str) -> Path:
+def binary(variable: str, profile: str) -> Path:
     """Returns the binary that a variable names, or builds it."""
     if value := os.environ.get(variable):
         path = Path(value).resolve()
@@ -107,18 +107,20 @@ def binary(variable: str) -> Path:
     build = with_common_functions('require_build_tools; install_missing; check_v8_library; cargo build --locked "$@"')
     # As in scripts/serve, the example makes this build share its crates with the Rust tests.
     targets = ["--workspace", "--exclude=worker", "--example=print_commit", BINARIES[variable].target]
+    if profile == "release":
+        targets = ["--release", BINARIES[variable].target]
     run(f"build {BINARIES[variable].path}", *build, *targets)
-    return target_directory() / "debug" / BINARIES[variable].path
+    return target_directory() / ("release" if profile == "release" else "debug") / BINARIES[variable].path
 
 
 def variables(suite: Suite) -> dict[str, str]:
     """Returns the environment of a suite's command."""
-    paths = {name: binary(name) for name in suite.binaries} | {"TARGET_DIRECTORY": target_directory()}
+    paths = {name: binary(name, suite.profile) for name in suite.binaries} | {"TARGET_DIRECTORY": target_directory()}
     # V8's build script also reads PYTHON, so setting it for the Rust tests would rebuild the worker.
     if suite.python_group:
         paths["PYTHON"] = python_with(suite.python_group)
     # By default, a debug build compares a session's whole memory after every run, which only the Rust tests need.
-    defaults = {"MCP_V8_VERIFY_STATES": "false"} if suite.binaries else {}
+    defaults = {"MCP_V8_VERIFY_STATES": "false"} if suite.binaries and suite.profile == "dev" else {}
     return defaults | dict(os.environ) | {name: str(path) for name, path in paths.items()}
 
 

@@ -6,7 +6,7 @@ import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import PurePath
 
-from catalog import ROOT, SUITES
+from catalog import ROOT, TIER_SUITES
 
 TEST_ATTRIBUTE = re.compile(r"^\s*#\[(tokio::)?test\b", re.M)
 
@@ -42,7 +42,7 @@ def problems(sources: Mapping[PurePath, str], roots: Sequence[PurePath]) -> Iter
             yield f"no tier runs the tests in {file}: declare its module in a target that does not set `test = false`"
         for attribute in re.findall(r"^\s*#\[(?:cfg_attr\(.*, *)?ignore\b.*", text, re.M):
             script = re.search(r"tests/[\w/-]+", attribute)
-            if not script or not any(script[0] in program for suite in SUITES.values() for program in suite.programs):
+            if not script or not any(script[0] in program for suite in TIER_SUITES for program in suite.programs):
                 yield f"no tier runs an ignored test in {file}: name its suite's script as the reason, or use rust_tiers.txt"
         opening_fences = re.findall(r"^\s*//[/!] *```(\w*)", text, re.M)[::2]
         if {"", "rust", "no_run", "should_panic", "compile_fail"} & set(opening_fences):

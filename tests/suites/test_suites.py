@@ -34,6 +34,11 @@ class Checks(unittest.TestCase):
             [problem] = check.catalog_problems([*check.repository_test_files(), file])
             self.assertIn(file, problem)
 
+    def test_a_long_suite_puts_no_test_into_a_tier(self):
+        file = "tests/faults/partitions"
+        self.assertTrue(SUITES["long-partitions"].runs(file))
+        self.assertEqual([suite.name for suite in check.suites_of(file)], ["partitions"])
+
     def test_a_suite_needs_a_tier_and_a_budget(self):
         for change, message in (
             ({"part": ""}, "in neither tier"),

@@ -121,12 +121,18 @@ class FullTier(TierTest):
             fingerprints.add(ci.source_fingerprint(self.directory))
         self.assertEqual(len(fingerprints), len(edits))
 
+    def test_a_release_suite_does_not_get_the_debug_binary(self):
+        pipeline = ci.Pipeline(self.directory, "sources", Report())
+        self.assertEqual(pipeline.suite(SUITES["applies"]).variables["PROGRAM"], "")
+        self.assertEqual(pipeline.suite(SUITES["projects"]).variables, {})
+
     def test_selects_suites(self):
         def listed(*arguments):
             output = subprocess.check_output([ROOT / ".ci/run", "--list", *arguments], text=True, stderr=subprocess.PIPE)
             return {line.split()[1] for line in output.splitlines()}
 
-        self.assertEqual(listed("--full"), set(SUITES))
+        self.assertEqual(listed("--full") | listed("--full", "long"), set(SUITES))
+        self.assertEqual(listed("--full") & listed("--full", "long"), set())
         self.assertLess({"rust", "guarantees", "formats", "oldest-libraries", "manual"}, listed())
         self.assertEqual(listed("--full", "first", "console") - listed(), {"console"})
         with self.assertRaises(subprocess.CalledProcessError):

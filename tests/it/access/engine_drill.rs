@@ -1,6 +1,6 @@
 //! The drill after a fix in V8: forbid, suspend, migrate and retire the engine of 0.4.0, which two owners use.
 //!
-//! Loading a second engine is slow, so all cases share one node. `make soak` migrates 100 sessions.
+//! Loading a second engine is slow, so all cases share one node. With `SOAK`, it migrates 100 sessions.
 
 use std::process::Stdio;
 

@@ -24,7 +24,7 @@ pub use shared_file::shared_file;
 pub use skip::skip;
 pub use wait::{PATIENCE, assert_within, wait_until};
 
-/// Returns how often a test repeats its work: `soak` if `SOAK` is set, as in `make soak`, and otherwise `usual`.
+/// Returns how often a test repeats its work: `soak` if `SOAK` is set, as in the suite `long-rust`, and otherwise `usual`.
 pub fn repetitions(usual: usize, soak: usize) -> usize {
     if std::env::var_os("SOAK").is_some() {
         soak

@@ -1,5 +1,5 @@
 //! Clusters of mixed architectures. A node takes its architecture from its engine's metadata, so an x86_64 engine with
-//! an ARM label stands in for an aarch64 machine. `make arm64` tests the real one.
+//! an ARM label stands in for an aarch64 machine. The suite `arm64` tests the real one.
 
 use std::path::Path;
 

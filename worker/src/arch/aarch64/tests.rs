@@ -1,4 +1,4 @@
-//! Checks that nothing in the process depends on the CPU model. `make arm64` runs this on a CPU with every feature.
+//! Checks that nothing in the process depends on the CPU model. The suite `arm64` runs this on a CPU with every feature.
 
 use core::arch::asm;
 

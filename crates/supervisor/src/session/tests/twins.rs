@@ -18,7 +18,7 @@ use crate::{DeterministicInputs, Engine, VirtualClock, Workers};
 /// Number of ways to move a session.
 const WAYS: u64 = 4;
 
-/// Reads a setting from an environment variable, for the long runs of `make soak`.
+/// Reads a setting from an environment variable, for the long runs of the suite `twins`.
 pub fn setting(name: &str, usual: u64) -> u64 {
     std::env::var(name).map_or(usual, |text| text.parse().expect("parse a number"))
 }

@@ -1,7 +1,6 @@
 """Runs code through the official Python SDK, in every way that it can connect.
 
-    python3 -m venv venv && venv/bin/pip install -r tests/mcp/requirements.txt
-    venv/bin/python tests/mcp/clients.py target/release/mcp-v8
+    $(python3 tests/suites/environment.py mcp-sdk) tests/mcp/clients.py target/release/mcp-v8
 
 The program is started here: once with two ports, and then as a child that speaks on its standard
 streams, through the first one's node and with its own. Ends with "N passed, N failed" and 1 when anything failed.
@@ -351,7 +350,7 @@ async def everything(way: str, server, version: str, **options) -> None:
 
 
 async def guarded(program: str, home: str) -> None:
-    """A node that wants to know who asks; `tests/container/access` has three of them behind a balancer."""
+    """A node that wants to know who asks; `tests/deploy/containers/access` has three of them behind a balancer."""
     arguments = [program, "--http-port", "0", "--auth", "keys", "--directory-path", home]
     node = subprocess.Popen(arguments, stdout=subprocess.PIPE, text=True)
     try:

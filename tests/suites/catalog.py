@@ -6,7 +6,8 @@ import tomllib
 from collections.abc import Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatch
-from pathlib import Path, PurePath
+from functools import cached_property
+from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 FIRST_TIER = "first"
@@ -68,7 +69,7 @@ class Suite:
         """Empty if the suite needs no Python environment."""
         return self.group or (PYTEST_GROUP if self.tests else "")
 
-    @property
+    @cached_property
     def programs(self) -> list[str]:
         """The test files that the command names, as paths or as Python modules."""
         modules = re.findall(r"-m (tests\.[\w.]+)", self.command)
@@ -76,8 +77,8 @@ class Suite:
 
     def runs(self, file: str) -> bool:
         """Whether the suite runs the whole file."""
-        path = PurePath(file)
-        is_collected = path.match("test_*.py") and any(path.is_relative_to(selection) for selection in self.tests)
+        is_test_module = fnmatch(file.rpartition("/")[2], "test_*.py")
+        is_collected = is_test_module and any(f"{file}/".startswith(f"{selection}/") for selection in self.tests)
         return is_collected or any(fnmatch(file, pattern) for pattern in (*self.programs, *self.files))
 
 

@@ -10,6 +10,7 @@ import subprocess
 import sys
 from collections.abc import Collection, Iterator
 from fnmatch import fnmatch
+from functools import cache
 from pathlib import Path, PurePath
 
 import compatibility
@@ -38,6 +39,7 @@ PROJECT_FILES = [f"tests/{name}" for name in ("README.md", "pyproject.toml", "uv
 PROJECT_FILES += [f"tests/{category}/__init__.py" for category in CATEGORIES]
 
 
+@cache
 def suites_of(file: str) -> list[Suite]:
     return [suite for suite in TIER_SUITES if suite.runs(file)]
 

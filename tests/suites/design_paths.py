@@ -6,7 +6,8 @@
 * The names in a module map exist below that module. A map is a list in the `//!` comment of a file that declares
   modules, with entries of the form "`name`: description", or a table whose first column holds the names. A name that
   stands alone in parentheses there may refer to any module or item.
-* The code map in ARCHITECTURE.md has a row for every top-level directory, crate and service.
+* The code map in ARCHITECTURE.md has a row for every top-level directory and crate.
+* The first doc comment of a crate of use cases names each of its public modules.
 """
 
 import re
@@ -18,6 +19,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCUMENTS = {"ARCHITECTURE.md", "CONTRIBUTING.md", "DESIGN.md"}
+USE_CASE_CRATES = ("stored-data", "sessions", "runs", "tasks", "python", "agents", "service")
 RUST_PATH = re.compile(r"[a-z_][a-z_0-9]*(::\w+)+")
 FILE_PATH = re.compile(r"\.?\w[\w./-]*")
 SOURCE_SUFFIXES = (".rs", ".proto", ".py", ".js")
@@ -101,7 +103,7 @@ def code_map_omissions(repository: Repository) -> Iterator[str]:
     code_map = (ROOT / "ARCHITECTURE.md").read_text().partition("\n## Code map\n")[2].partition("\n#")[0]
     first_column = re.findall(r"^\|([^|]*)", code_map, re.MULTILINE)
     listed = set(re.findall(r"`([^`]+)`", " ".join(first_column)))
-    required = {f"service::{name}" for name in MODULE_DECLARATION.findall((ROOT / "crates/service/src/lib.rs").read_text())}
+    required = set()
     for file in repository.files:
         depth = 2 if file.parts[0] in ("crates", "src") else 1
         if len(file.parts) > depth:
@@ -110,9 +112,19 @@ def code_map_omissions(repository: Repository) -> Iterator[str]:
         yield f"ARCHITECTURE.md: the code map has no row for `{name}`"
 
 
+def crate_map_omissions() -> Iterator[str]:
+    for crate in USE_CASE_CRATES:
+        source = (ROOT / "crates" / crate / "src/lib.rs").read_text()
+        comment = " ".join(re.findall(r"^//!.*", source, re.MULTILINE))
+        for name in re.findall(r"^pub mod (\w+);", source, re.MULTILINE):
+            if f"`{name}`" not in comment:
+                yield f"crates/{crate}/src/lib.rs: the crate's comment does not name `{name}`"
+
+
 def main() -> None:
     repository = Repository()
     errors = [*stale_document_paths(repository), *stale_map_entries(repository), *code_map_omissions(repository)]
+    errors += crate_map_omissions()
     sys.exit("\n".join(errors) or 0)
 
 

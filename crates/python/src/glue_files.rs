@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn every_glue_file_is_embedded() {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/python/glue");
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/glue");
         let embedded = super::files();
         for (directory, suffix) in [("", ".js"), ("_mcp_v8/", ".py")] {
             for entry in root.join(directory).read_dir().unwrap() {

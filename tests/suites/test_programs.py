@@ -5,7 +5,6 @@ import subprocess
 from pathlib import Path
 
 import pytest
-
 import rust_tests
 from rust_catalog import FEATURES_PACKAGE, NODE_PACKAGES, ROOT, RustTest, programs
 

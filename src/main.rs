@@ -9,5 +9,5 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    mcp_v8::cli::main(manual_pages::PAGES)
+    commands::serve_if_sandbox_init().unwrap_or_else(|| mcp_v8::cli::main(manual_pages::PAGES))
 }

@@ -28,6 +28,7 @@ declare namespace Prelude {
     RUN: number;
     TIMEOUT_MS: number;
     UNTIDY: number;
+    KEPT_PROCESSES: number;
     WORKSPACE_MB: number;
 
     // time/

@@ -210,6 +210,7 @@ async fn remote(
         env: Some(script.env).filter(|env| !env.is_empty()),
         cwd: script.cwd,
         separate_output: script.separate_output.then_some(true),
+        keep_processes: script.keep_processes.then_some(true),
         code: source.code,
         language: Some(source.language.into()),
         input,

@@ -22,6 +22,9 @@ pub struct ScriptArgs {
     /// Write the script's standard output and standard error to this program's, byte for byte, when it ends
     #[arg(long)]
     pub separate_output: bool,
+    /// Let the processes that the script leaves behind continue for the session's later commands
+    #[arg(long, requires = "session")]
+    keep_processes: bool,
 }
 
 fn assignment(text: &str) -> Result<(String, String), &'static str> {
@@ -54,6 +57,7 @@ impl ScriptArgs {
             env: self.env.iter().cloned().collect(),
             cwd: self.cwd.clone(),
             separate_output: self.separate_output,
+            keep_processes: self.keep_processes,
         })
     }
 }

@@ -6,7 +6,7 @@ use crate::proto::{self};
 /// The highest feature level that this binary can apply. Any change to how commands are applied, even a single new
 /// field, needs a new level. A command carries its level and is proposed only once all members have reported support
 /// for it. A node that receives a command above its own level stops instead of diverging.
-pub const LEVEL: u32 = 12;
+pub const LEVEL: u32 = 13;
 
 /// A change to what nodes exchange or apply, which needs the support of all members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,6 +109,8 @@ pub enum Feature {
     MigrationObstacles,
     /// Nodes read compressed packs and records, and a history pack can replace the blobs of deltas.
     CompressedPacks,
+    /// The processes of a `bash` run can outlive it, and any node forwards connections to their ports.
+    KeptProcesses,
 }
 
 impl Feature {
@@ -156,6 +158,7 @@ impl Feature {
             | Self::VersionedBuckets
             | Self::MigrationObstacles
             | Self::CompressedPacks => 12,
+            Self::KeptProcesses => 13,
         }
     }
 }

@@ -8,7 +8,7 @@ use agents::code_tool::ModelReply;
 use common::error_code::ErrorCode;
 use common::util::raw_json;
 use egress::CallRecord;
-use runs::run::{ConsoleLevel, Execution, ExecutionError, Status};
+use runs::run::{ConsoleLevel, Execution, ExecutionError, KeptProcess, Status};
 use runs::workspace::{FileContents, Picture};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -215,6 +215,7 @@ impl From<Execution> for ExecutionBody {
             stdout: delivered.streams.stdout,
             stderr: delivered.streams.stderr,
             streams_truncated: delivered.streams.is_truncated,
+            processes: delivered.processes,
             result_truncated: reply.result_truncated,
             output: reply.output,
             output_bytes: reply.output_bytes,

@@ -267,6 +267,7 @@ impl ExecutionRequestBody {
             env: self.env.unwrap_or_default(),
             cwd: self.cwd,
             separate_output: self.separate_output.unwrap_or_default(),
+            keep_processes: self.keep_processes.unwrap_or_default(),
         };
         Ok(ExecutionRequest {
             files: has_files.then(|| Arc::new(files)),

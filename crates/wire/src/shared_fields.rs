@@ -51,6 +51,10 @@ macro_rules! field_group {
                 /// Also return the exact `stdout` and `stderr` of a `bash` run.
                 #[serde(default, skip_serializing_if = "Option::is_none")]
             }
+            keep_processes [Option<bool>] {
+                /// The processes that a `bash` run in a session leaves behind continue, and later `bash` runs join them.
+                #[serde(default, skip_serializing_if = "Option::is_none")]
+            }
         }
     };
     (starting_state => $make:ident! $given:tt) => {
@@ -105,6 +109,11 @@ macro_rules! field_group {
             streams_truncated [bool] {
                 /// Whether `stdout` or `stderr` is incomplete. Each is limited to its first `output_bytes` bytes.
                 #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            }
+            processes [Vec<KeptProcess>] {
+                /// Up to 50 background processes that continue after a `bash` run.
+                #[serde(default, skip_serializing_if = "Vec::is_empty")]
+                #[schemars(skip)]
             }
         }
     };

@@ -7,7 +7,7 @@ use agents::code_tool::ModelReply;
 use common::util::raw_json;
 use egress::CallRecord;
 use runs::run::program::timeline::excerpt;
-use runs::run::{Status, StoredReply};
+use runs::run::{KeptProcess, Status, StoredReply};
 use runs::workspace::{FileContents, Picture};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -378,6 +378,7 @@ impl ReportBody {
             stdout: attachments.streams.stdout,
             stderr: attachments.streams.stderr,
             streams_truncated: attachments.streams.is_truncated,
+            processes: attachments.processes,
             error: reply.error.map(ErrorBody::from),
             output: reply.output,
             output_bytes: reply.output_bytes,

@@ -80,6 +80,7 @@ pub(super) async fn call(
         env: arguments.collection("env")?,
         cwd: arguments.text("cwd")?,
         separate_output: arguments.flag("separate_output")?,
+        keep_processes: arguments.flag("keep_processes")?,
     };
     arguments.finish()?;
     let caller = &arguments.caller;

@@ -141,7 +141,7 @@ impl<'s> Evaluator<'_, 's, '_> {
             ..Done::default()
         };
         let files = run.files.as_ref();
-        if !self.prelude.begin_files(self.scope, files, &mut done) {
+        if !self.prelude.begin_files(self.scope, run, &mut done) {
             return done;
         }
         if let Some(script) = &run.shell_script {

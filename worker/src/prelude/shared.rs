@@ -27,7 +27,9 @@ const TIMEOUT_MS: usize = PROGRAM + 1;
 const LOOP_FLAGS: usize = TIMEOUT_MS + 1;
 /// A hash of the optional features that the prelude knows of. JavaScript does not read it.
 const FEATURES: usize = LOOP_FLAGS + 1;
-const WORDS: usize = FEATURES + 1;
+/// Non-zero if the session has kept processes, as far as this heap knows.
+const KEPT_PROCESSES: usize = FEATURES + 1;
+const WORDS: usize = KEPT_PROCESSES + 1;
 
 const WORD: usize = size_of::<i32>();
 
@@ -87,6 +89,11 @@ impl SharedWords {
     /// Whether the files need cleanup at the end of the run.
     pub fn files_need_cleanup(&self) -> bool {
         self.word(UNTIDY).iter().any(|byte| byte.get() != 0)
+    }
+
+    /// Whether the files must be exchanged with kept processes.
+    pub fn has_kept_processes(&self) -> bool {
+        self.word(KEPT_PROCESSES).iter().any(|byte| byte.get() != 0)
     }
 
     /// Whether there may be pending or leftover state. See [`LEFT`].

@@ -1,6 +1,6 @@
 //! Calls into `js/run/files.js` for the file operations before and after a run's code.
 
-use worker_protocol::{Done, PICTURE_START_BYTES, ResultFile, RunFileSettings, picture_type};
+use worker_protocol::{Done, PICTURE_START_BYTES, ResultFile, Run, RunFileSettings, picture_type};
 
 use super::{Prelude, host};
 use crate::blocking_calls;
@@ -9,14 +9,24 @@ use crate::blocking_calls;
 const BINARY_LABELS: [&str; 4] = ["File", "Blob", "Buffer", "Uint8Array"];
 
 impl Prelude {
-    /// Applies the run's file changes. Returns whether they succeeded, so that the code may start.
+    /// Reads what kept processes have changed, and applies the run's file changes. Returns whether those succeeded, so
+    /// that the code may start.
     pub fn begin_files(
         &self,
         scope: &mut v8::PinScope<'_, '_>,
-        terms: Option<&RunFileSettings>,
+        run: &Run,
         done: &mut Done,
     ) -> bool {
+        let terms = run.files.as_ref();
         self.shared.set_file_terms(terms);
+        // A resumed program has its own line of commits, and a script reads the processes' changes when it ends.
+        let resumes = run.program.as_ref().is_some_and(|program| program.resumes);
+        let is_script_alone =
+            run.shell_script.is_some() && terms.is_none_or(|terms| terms.changes.is_none());
+        if self.shared.has_kept_processes() && !resumes && !is_script_alone {
+            call_with_text(scope, "refreshFiles", "");
+            blocking_calls::take_deferred_frames();
+        }
         let Some(changes) = terms.and_then(|terms| terms.changes.as_deref()) else {
             return true;
         };
@@ -60,6 +70,9 @@ impl Prelude {
                 done.handed.get_or_insert_default().written = Some(json);
             }
             call_with_text(scope, "tidyFiles", "");
+            if self.shared.has_kept_processes() && done.paused.is_none() {
+                call_with_text(scope, "publishFiles", "");
+            }
             blocking_calls::take_deferred_frames();
         }
     }

@@ -132,6 +132,11 @@ impl Checkouts {
         self.storage.background.spawn_on(reverted, &runtime);
     }
 
+    /// A token that no checkout has had.
+    pub fn new_token(&self) -> String {
+        self.storage.unique_name()
+    }
+
     /// The keys of the idle checkouts.
     pub fn keys(&self) -> Vec<CheckoutKey> {
         self.idle().iter().map(|it| it.key).collect()

@@ -139,6 +139,19 @@ impl Directory {
         Ok(fs::openat(&self.fd, name, flags, Mode::RUSR | Mode::WUSR)?.into())
     }
 
+    /// Empties a regular file that has no other name, and opens it for writing. `None` for anything else.
+    pub fn rewrite_file(&self, name: &str) -> Option<File> {
+        let is_sole_name =
+            |status: Status| status.kind == FileType::RegularFile && !status.has_other_names;
+        self.status(name)
+            .ok()?
+            .filter(|status| is_sole_name(*status))?;
+        let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::NOCTTY | NO_FOLLOW;
+        let file = File::from(fs::openat(&self.fd, name, flags, Mode::empty()).ok()?);
+        // The name may have been replaced since the first check.
+        (is_sole_name(fs::fstat(&file).ok()?.into()) && file.set_len(0).is_ok()).then_some(file)
+    }
+
     pub fn create_directory(&self, name: &str) -> io::Result<Self> {
         fs::mkdirat(&self.fd, name, Mode::RWXU)?;
         self.open_directory(name, OWNER_ALL)

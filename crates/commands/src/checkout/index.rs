@@ -16,7 +16,7 @@ const NANOS_PER_MS: i128 = 1_000_000;
 pub(super) type Children = BTreeMap<String, Indexed>;
 
 /// What a name referred to when the checkout was last synchronised.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) enum Indexed {
     /// Nothing. This value exists only during a walk.
     #[default]
@@ -30,7 +30,7 @@ pub(super) enum Indexed {
     Cache,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct IndexedDirectory {
     /// The permission bits that the workspace has for this directory, or `None` if it lacks the directory.
     pub mode: Option<u32>,

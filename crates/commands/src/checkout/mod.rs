@@ -3,6 +3,7 @@
 //!
 //! * `cache`: the idle checkouts of a node; `storage`: their directory; `tree`: the format that worker and node exchange.
 //! * `update`: from the workspace to a checkout; `scan`: back again; `revert`: after a killed command.
+//! * `live`: the checkout of a sandbox whose processes keep running.
 //! * `index`: the node's record of a checkout; `directory`: file operations that follow no link.
 //! * `contents`: reading and hashing files; `pack_writer`: storing them.
 
@@ -10,6 +11,7 @@ mod cache;
 mod contents;
 mod directory;
 mod index;
+mod live;
 mod pack_writer;
 mod revert;
 mod scan;
@@ -29,6 +31,8 @@ use bytes::Bytes;
 pub use self::cache::{CheckoutKey, Checkouts};
 pub use self::contents::PackStore;
 use self::index::Children;
+pub use self::live::{LiveCheckout, MappedFiles, OpenFiles};
+use self::scan::Inhabitants;
 use self::storage::Storage;
 pub use self::storage::delete_leftovers;
 pub use self::tree::{DEPTH_MAX, ENTRIES_MAX, Entry, EntryKind, Extent, FileEntry, Tree};
@@ -220,7 +224,7 @@ impl Checkout {
             packs,
             cancelled,
         };
-        let outcome = update::update(&mut job, &root, &mut self.index, tree, body)?;
+        let outcome = update::update(&mut job, &root, &mut self.index, tree, body, false)?;
         self.disk_bytes += outcome.written_bytes;
         self.has_pnpm_store_in_home |= outcome.has_pnpm_store_in_home;
         if root.status(DOWNLOADS)?.is_none() {
@@ -239,7 +243,16 @@ impl Checkout {
     /// # Errors
     /// The files exceed a limit, a pack or the disk fails, or `cancelled` is set.
     pub fn scan(
+        self,
+        packs: &mut dyn PackStore,
+        cancelled: &AtomicBool,
+    ) -> Result<(Self, Changes), CheckoutError> {
+        self.scan_with(Inhabitants::default(), packs, cancelled)
+    }
+
+    fn scan_with(
         mut self,
+        inhabitants: Inhabitants<'_>,
         packs: &mut dyn PackStore,
         cancelled: &AtomicBool,
     ) -> Result<(Self, Changes), CheckoutError> {
@@ -249,7 +262,13 @@ impl Checkout {
             packs,
             cancelled,
         };
-        let (changes, disk_bytes) = scan::scan(&mut job, &root, &mut self.index, self.started_ns)?;
+        let (changes, disk_bytes) = scan::scan(
+            &mut job,
+            &root,
+            &mut self.index,
+            self.started_ns,
+            inhabitants,
+        )?;
         // The index is exact until the next command starts.
         (self.disk_bytes, self.started_ns) = (disk_bytes, i128::MAX);
         self.token = Some(self.storage.unique_name());

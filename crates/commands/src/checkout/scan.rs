@@ -9,6 +9,7 @@ use rustix::fs::FileType;
 use super::contents::tag_of;
 use super::directory::Directory;
 use super::index::{Children, Indexed, IndexedDirectory, IndexedFile, Status};
+use super::live::MappedFiles;
 use super::pack_writer::{Location, PackWriter};
 use super::tree::{DEPTH_MAX, ENTRIES_MAX, Entry, EntryKind, FILE_BYTES_MAX, FileEntry, Tree};
 use super::{Changes, CheckoutError, DOWNLOADS, HOME, Job};
@@ -18,7 +19,19 @@ const NAMED_OMISSIONS_MAX: usize = 10;
 /// A cache with more names than this is dropped, because measuring it would slow down every command.
 const CACHE_ENTRIES_MAX: usize = 1_000_000;
 
+/// The traces of processes that have outlived an earlier scan.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Inhabitants<'a> {
+    /// Files whose status does not show every write.
+    pub mapped: &'a [&'a MappedFiles],
+    /// The paths that carry the sandbox's mounts. `None` once its processes are dead.
+    pub mount_points: Option<&'a [String]>,
+}
+
 struct Scanner<'a, 'j> {
+    inhabitants: Inhabitants<'a>,
+    /// The number of names that were left in place without entering the index.
+    skipped_count: usize,
     job: &'a mut Job<'j>,
     started_ns: i128,
     packs: PackWriter,
@@ -41,8 +54,11 @@ pub(super) fn scan(
     root: &Directory,
     index: &mut Children,
     started_ns: i128,
+    inhabitants: Inhabitants<'_>,
 ) -> Result<(Changes, u64), CheckoutError> {
     let mut scanner = Scanner {
+        inhabitants,
+        skipped_count: 0,
         job,
         started_ns,
         packs: PackWriter::default(),
@@ -107,6 +123,10 @@ impl Scanner<'_, '_> {
         }
         self.disk_bytes += status.disk_bytes;
         match status.kind {
+            _ if self.belongs_to_sandbox(name, status, is_tracked) => {
+                self.skipped_count += 1;
+                self.forget(name, depth, known);
+            }
             FileType::Directory if !is_tracked && self.is_cache(name) => {
                 *known = self.cache(parent, name, status)?;
             }
@@ -119,8 +139,9 @@ impl Scanner<'_, '_> {
                 *known = Indexed::Directory(indexed);
             }
             FileType::RegularFile => match known {
-                Indexed::File(file) if status.is_unchanged_since(&file.status, self.started_ns) => {
-                }
+                Indexed::File(file)
+                    if status.is_unchanged_since(&file.status, self.started_ns)
+                        && !self.may_be_mapped(name, status) => {}
                 Indexed::File(file) => {
                     *file = self.file(parent, name, depth, status, Some(file))?
                 }
@@ -165,8 +186,13 @@ impl Scanner<'_, '_> {
             let names = directory.names(ENTRIES_MAX + 1)?;
             self.add_names(&directory, names, &mut indexed.children)?;
         }
+        let skipped_before = self.skipped_count;
         for (name, child) in &mut indexed.children {
             self.entry(&directory, name, depth + 1, child)?;
+        }
+        if self.skipped_count > skipped_before {
+            // The last scan must find those names again, to delete them.
+            indexed.listed = None;
         }
         indexed
             .children
@@ -318,6 +344,24 @@ impl Scanner<'_, '_> {
         Ok(indexed)
     }
 
+    /// Whether a name must stay although it cannot be committed: a socket or pipe in use, or a mount point.
+    fn belongs_to_sandbox(&self, name: &str, status: Status, is_tracked: bool) -> bool {
+        let Some(mount_points) = self.inhabitants.mount_points else {
+            return false;
+        };
+        let is_path = |path: &String| {
+            let rest = path.strip_prefix(self.path.as_str());
+            rest.and_then(|rest| rest.strip_prefix('/')) == Some(name)
+        };
+        matches!(status.kind, FileType::Socket | FileType::Fifo)
+            || (!is_tracked && mount_points.iter().any(is_path))
+    }
+
+    fn may_be_mapped(&self, name: &str, status: Status) -> bool {
+        let mut sets = self.inhabitants.mapped.iter();
+        sets.any(|mapped| mapped.may_contain(name, status.inode))
+    }
+
     fn is_cache(&self, name: &str) -> bool {
         self.job.settings.caches.iter().any(|cache| cache == name)
             || crate::sandbox::is_tool_cache(&self.path, name)
@@ -330,7 +374,9 @@ impl Scanner<'_, '_> {
         };
         let bytes_before = self.disk_bytes;
         self.cache(root, DOWNLOADS, status)?;
-        if self.disk_bytes - bytes_before > self.job.settings.workspace_bytes_max / 2 {
+        let is_mounted = self.inhabitants.mount_points.is_some();
+        if !is_mounted && self.disk_bytes - bytes_before > self.job.settings.workspace_bytes_max / 2
+        {
             root.remove(DOWNLOADS)?;
             self.disk_bytes = bytes_before;
         }

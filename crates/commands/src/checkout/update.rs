@@ -1,13 +1,14 @@
 //! Brings a checkout up to date with the tree that a worker has described. The worker is not trusted.
 
 use std::collections::{HashMap, HashSet};
+use std::fs::File;
 use std::iter::Peekable;
 use std::os::unix::fs::FileExt as _;
 use std::sync::{Arc, OnceLock};
 use std::{io, slice};
 
 use bytes::Bytes;
-use rustix::fs::Mode;
+use rustix::fs::{FileType, Mode};
 
 use super::contents::TagHasher;
 use super::directory::Directory;
@@ -30,6 +31,8 @@ struct Updater<'a, 'j> {
     links: Option<Directory>,
     link_groups: HashMap<u64, IndexedFile>,
     outcome: UpdateOutcome,
+    /// Processes have been running since the index was recorded, so any name may differ from it.
+    is_live: bool,
 }
 
 #[derive(Default)]
@@ -46,6 +49,7 @@ pub(super) fn update(
     index: &mut Children,
     tree: &Tree,
     body: &Bytes,
+    is_live: bool,
 ) -> Result<UpdateOutcome, CheckoutError> {
     let is_root = |entry: &Entry| {
         [WORKSPACE, TMP, HOME].contains(&entry.name.as_str())
@@ -63,6 +67,7 @@ pub(super) fn update(
         links: None,
         link_groups: HashMap::new(),
         outcome: UpdateOutcome::default(),
+        is_live,
     };
     updater.children(root, index, 0, false)?;
     if updater.entries.next().is_some() || !index.contains_key(WORKSPACE) {
@@ -138,12 +143,13 @@ impl Updater<'_, '_> {
             (EntryKind::Unchanged {}, known) => Ok(known),
             (&EntryKind::Directory { mode, is_complete }, known) => {
                 let (mut directory, mut indexed) = match known {
+                    known if self.is_live => self.live_directory(parent, name, known)?,
                     Indexed::Directory(indexed) => {
                         let current_mode = status(parent, name)?.mode;
                         (parent.open_directory(name, current_mode)?, indexed)
                     }
                     known => {
-                        clear(parent, name, &known)?;
+                        self.clear(parent, name, &known)?;
                         let directory = parent.create_directory(name)?;
                         self.set_owner(parent, name)?;
                         (directory, IndexedDirectory::default())
@@ -169,22 +175,35 @@ impl Updater<'_, '_> {
                     && !known.status.has_other_names =>
             {
                 known.location = self.location(file);
+                let is_file = |status: Status| status.kind == FileType::RegularFile;
+                if self.is_live && !parent.status(name)?.is_some_and(is_file) {
+                    // The next scan reports what a process has done to it.
+                    return Ok(Indexed::File(known));
+                }
                 Ok(Indexed::File(update_attributes(parent, name, file, known)?))
             }
             (EntryKind::File(file), known) => {
-                clear(parent, name, &known)?;
-                Ok(Indexed::File(self.write_file(parent, name, file)?))
+                // Watchers and open databases follow the inode, not the name.
+                let may_rewrite = self.is_live && file.link_group.is_none();
+                let opened = match may_rewrite.then(|| parent.rewrite_file(name)).flatten() {
+                    Some(opened) => opened,
+                    None => {
+                        self.clear(parent, name, &known)?;
+                        parent.create_file(name)?
+                    }
+                };
+                Ok(Indexed::File(self.write_file(parent, name, &opened, file)?))
             }
             (EntryKind::HardLink { group }, known) => {
                 let (Some(links), Some(file)) = (&self.links, self.link_groups.get(group)) else {
                     return Err(CheckoutError::Malformed("a hard link has no file"));
                 };
-                clear(parent, name, &known)?;
+                self.clear(parent, name, &known)?;
                 links.link(&group.to_string(), parent, name)?;
                 Ok(Indexed::File(file.clone()))
             }
             (EntryKind::Symlink { target }, known) => {
-                clear(parent, name, &known)?;
+                self.clear(parent, name, &known)?;
                 parent.create_symlink(name, target)?;
                 self.set_owner(parent, name)?;
                 Ok(Indexed::Symlink {
@@ -194,10 +213,41 @@ impl Updater<'_, '_> {
         }
     }
 
+    /// Opens a directory that a process may have created, removed or replaced.
+    fn live_directory(
+        &self,
+        parent: &Directory,
+        name: &str,
+        known: Indexed,
+    ) -> io::Result<(Directory, IndexedDirectory)> {
+        let mut indexed = match known {
+            Indexed::Directory(indexed) => indexed,
+            _ => IndexedDirectory::default(),
+        };
+        if let Some(status) = parent.status(name)?
+            && status.kind == FileType::Directory
+        {
+            return Ok((parent.open_directory(name, status.mode)?, indexed));
+        }
+        parent.remove(name)?;
+        let directory = parent.create_directory(name)?;
+        self.set_owner(parent, name)?;
+        indexed.mode = None;
+        Ok((directory, indexed))
+    }
+
+    fn clear(&self, parent: &Directory, name: &str, known: &Indexed) -> io::Result<()> {
+        match known {
+            Indexed::Absent if !self.is_live => Ok(()),
+            _ => parent.remove(name),
+        }
+    }
+
     fn write_file(
         &mut self,
         parent: &Directory,
         name: &str,
+        file: &File,
         entry: &FileEntry,
     ) -> Result<IndexedFile, CheckoutError> {
         let extents = entry
@@ -205,7 +255,6 @@ impl Updater<'_, '_> {
             .as_ref()
             .filter(|_| entry.size <= FILE_BYTES_MAX);
         let extents = extents.ok_or(CheckoutError::Malformed("a file has no valid contents"))?;
-        let file = parent.create_file(name)?;
         let mut hasher = TagHasher::default();
         let mut end = 0;
         for extent in extents {
@@ -226,7 +275,7 @@ impl Updater<'_, '_> {
         if end < entry.size {
             file.set_len(entry.size)?;
         }
-        rustix::fs::fchmod(&file, Mode::from_raw_mode(entry.mode & PERMISSIONS))
+        rustix::fs::fchmod(file, Mode::from_raw_mode(entry.mode & PERMISSIONS))
             .map_err(io::Error::from)?;
         self.set_owner(parent, name)?;
         parent.set_modified(name, entry.modified_ms)?;
@@ -296,13 +345,6 @@ fn update_attributes(
         known.status = status(parent, name)?;
     }
     Ok(known)
-}
-
-fn clear(parent: &Directory, name: &str, known: &Indexed) -> io::Result<()> {
-    match known {
-        Indexed::Absent => Ok(()),
-        _ => parent.remove(name),
-    }
 }
 
 fn status(parent: &Directory, name: &str) -> io::Result<Status> {

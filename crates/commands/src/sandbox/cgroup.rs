@@ -122,6 +122,11 @@ impl Cgroup {
         (self.counter("pids.events", "max") > 0).then_some(LimitExceeded::Processes { max })
     }
 
+    /// The switch that pauses all processes of this cgroup.
+    pub fn freezer(&self) -> Freezer {
+        Freezer(self.path.clone())
+    }
+
     /// The CPU time of all processes so far.
     pub fn cpu_time(&self) -> Duration {
         Duration::from_micros(self.counter("cpu.stat", "usage_usec"))
@@ -136,6 +141,24 @@ impl Cgroup {
         let mut fields = text.lines().filter_map(|line| line.split_once(' '));
         let value = fields.find(|(key, _)| *key == name);
         value.and_then(|(_, value)| value.parse().ok()).unwrap_or(0)
+    }
+}
+
+/// Pauses a cgroup in a way that its processes can neither see nor end.
+pub(super) struct Freezer(PathBuf);
+
+impl Freezer {
+    pub fn set_frozen(&self, is_frozen: bool) -> io::Result<()> {
+        fs::write(
+            self.0.join("cgroup.freeze"),
+            if is_frozen { "1" } else { "0" },
+        )
+    }
+
+    /// Whether all processes have stopped.
+    pub fn is_frozen(&self) -> io::Result<bool> {
+        let events = fs::read_to_string(self.0.join("cgroup.events"))?;
+        Ok(events.lines().any(|line| line == "frozen 1"))
     }
 }
 

@@ -67,17 +67,34 @@ pub(super) struct Streams {
     pub report: Option<OwnedFd>,
 }
 
+/// The standard input and output of a kept sandbox's first process.
+pub(super) struct InitStreams {
+    pub requests: OwnedFd,
+    /// The process's own program, which therefore needs no mount.
+    pub executable: OwnedFd,
+}
+
+impl InitStreams {
+    pub const PROGRAM: &str = "/proc/self/fd/1";
+}
+
 /// Starts bubblewrap. The calling thread must outlive it.
 pub(super) fn launch(
     shared: &Shared,
     spec: &CommandSpec,
+    init: Option<InitStreams>,
     cgroup: Option<&Cgroup>,
 ) -> Result<Launched, SpawnError> {
     validate(spec)?;
     let mut builder = Builder::default();
-    let streams = builder
-        .add_streams(shared.host_ids, spec.has_report_pipe)
-        .map_err(SpawnError::setup)?;
+    let (streams, mut ends) =
+        streams(shared.host_ids, spec.has_report_pipe).map_err(SpawnError::setup)?;
+    if let Some(init) = init {
+        ends[0] = init.requests;
+        ends[1] = init.executable;
+        builder.add(["--as-pid-1"]);
+    }
+    builder.descriptors = ends;
     let (options_reader, options_writer) = pipe().map_err(SpawnError::setup)?;
     let options_descriptor = builder.pass(options_reader);
     let (status, mount_points) = builder
@@ -133,7 +150,7 @@ pub(super) fn launch(
 }
 
 /// NUL separates bubblewrap's options, so a value that contained one could add options.
-fn validate(spec: &CommandSpec) -> Result<(), SpawnError> {
+pub(super) fn validate(spec: &CommandSpec) -> Result<(), SpawnError> {
     let guests = spec.extra_mounts.iter().map(|mount| &mount.guest);
     let variables = spec.env.iter().flat_map(|(name, value)| [name, value]);
     let texts = || [&spec.program, &spec.cwd].into_iter().chain(&spec.args);
@@ -189,28 +206,6 @@ struct Builder {
 }
 
 impl Builder {
-    fn add_streams(
-        &mut self,
-        host_ids: Option<(u32, u32)>,
-        has_report_pipe: bool,
-    ) -> io::Result<Streams> {
-        let ((input, stdin), (stdout, output), (stderr, errors)) = (pipe()?, pipe()?, pipe()?);
-        let (report, report_writer) = has_report_pipe.then(pipe).transpose()?.unzip();
-        for end in [input, output, errors].into_iter().chain(report_writer) {
-            if let Some((user, group)) = host_ids {
-                // Opening `/dev/stdout` checks the pipe's owner.
-                fchown(&end, Some(Uid::from_raw(user)), Some(Gid::from_raw(group)))?;
-            }
-            self.pass(end);
-        }
-        Ok(Streams {
-            stdin,
-            stdout,
-            stderr,
-            report,
-        })
-    }
-
     /// Returns the pipe on which bubblewrap reports its status, and the paths that it will create.
     fn add_options(
         &mut self,
@@ -359,11 +354,37 @@ impl Builder {
     }
 }
 
+/// Creates the pipes of a command. Also returns its ends of them, in the order of their descriptors.
+pub(super) fn streams(
+    host_ids: Option<(u32, u32)>,
+    has_report_pipe: bool,
+) -> io::Result<(Streams, Vec<OwnedFd>)> {
+    let ((input, stdin), (stdout, output), (stderr, errors)) = (pipe()?, pipe()?, pipe()?);
+    let (report, report_writer) = has_report_pipe.then(pipe).transpose()?.unzip();
+    let ends: Vec<_> = [input, output, errors]
+        .into_iter()
+        .chain(report_writer)
+        .collect();
+    if let Some((user, group)) = host_ids {
+        for end in &ends {
+            // Opening `/dev/stdout` checks the pipe's owner.
+            fchown(end, Some(Uid::from_raw(user)), Some(Gid::from_raw(group)))?;
+        }
+    }
+    let streams = Streams {
+        stdin,
+        stdout,
+        stderr,
+        report,
+    };
+    Ok((streams, ends))
+}
+
 fn pipe() -> io::Result<(OwnedFd, OwnedFd)> {
     Ok(pipe_with(PipeFlags::CLOEXEC)?)
 }
 
-fn memory_file(contents: &[u8]) -> io::Result<OwnedFd> {
+pub(super) fn memory_file(contents: &[u8]) -> io::Result<OwnedFd> {
     let file = File::from(memfd_create("bubblewrap", MemfdFlags::CLOEXEC)?);
     file.write_all_at(contents, 0)?;
     Ok(file.into())

@@ -4,6 +4,7 @@
 //! * `launch`: bubblewrap's command line. `running`: a command's thread and handle.
 //! * `temporary`: `/tmp` and the home directory. `package_managers`: defaults for npm and its relatives.
 //! * `watchdog`, built on `cgroup`, `processes` and `disk`: the limits.
+//! * `kept`: a sandbox that outlives its commands.
 //! * `proxy`: the only way out of the network namespace.
 //! * `verify`: the attempts of `mcp-v8 sandbox`. `toolchains`: the survey of `mcp-v8 doctor`.
 
@@ -11,6 +12,7 @@ mod cgroup;
 mod disk;
 mod error;
 mod etc;
+mod kept;
 mod launch;
 mod layout;
 mod package_managers;
@@ -40,11 +42,14 @@ use tempfile::TempDir;
 
 use self::cgroup::CgroupTree;
 pub use self::error::{SpawnError, StartError};
+pub use self::kept::{KeptSandbox, Pause, serve_if_sandbox_init};
+use self::launch::InitStreams;
 pub(crate) use self::layout::HOME;
 use self::layout::Layout;
 pub use self::layout::has_program;
 use self::package_managers::PackageManagers;
 pub(crate) use self::package_managers::is_tool_cache;
+pub use self::processes::ProcessInfo;
 use self::proxy::Proxy;
 pub use self::running::RunningCommand;
 pub use self::toolchains::{HostEnvironment, Toolchain, ToolchainStatus, ToolchainSurvey};
@@ -149,6 +154,14 @@ impl Sandbox {
     /// The program or the working directory does not exist, the command is invalid, or the node lacks resources.
     #[boxed]
     pub async fn spawn(&self, spec: CommandSpec) -> Result<RunningCommand, SpawnError> {
+        self.start_process(spec, None).await
+    }
+
+    async fn start_process(
+        &self,
+        spec: CommandSpec,
+        init: Option<InitStreams>,
+    ) -> Result<RunningCommand, SpawnError> {
         let mut policy = Arc::clone(&self.0.policy);
         for hosts in &spec.host_lists {
             policy = policy.narrowed(hosts)?;
@@ -160,7 +173,7 @@ impl Sandbox {
             spec.lease.clone(),
         );
         spec.lease.held().await;
-        RunningCommand::start(Arc::clone(&self.0), spec, proxy).await
+        RunningCommand::start(Arc::clone(&self.0), spec, init, proxy).await
     }
 
     /// Creates an empty directory in `parent` that a command can use as its workspace.

@@ -6,6 +6,7 @@
 use std::convert::Infallible;
 use std::io;
 use std::os::fd::OwnedFd;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -50,6 +51,7 @@ pub(super) struct Proxy {
     before_connect: Option<BeforeConnect>,
     lease: TaskLease,
     denials: Mutex<Vec<String>>,
+    connections: AtomicUsize,
 }
 
 impl Proxy {
@@ -65,6 +67,7 @@ impl Proxy {
             before_connect,
             lease,
             denials: Mutex::default(),
+            connections: AtomicUsize::new(0),
         }
     }
 
@@ -84,6 +87,18 @@ impl Proxy {
             .clone()
     }
 
+    /// Forgets the denials, so that the next command of a kept sandbox reports only its own.
+    pub fn clear_denials(&self) {
+        self.denials
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clear();
+    }
+
+    pub fn has_connections(&self) -> bool {
+        self.connections.load(Ordering::SeqCst) > 0
+    }
+
     async fn accept(self: Arc<Self>, listener: TcpListener) {
         let mut connections = JoinSet::new();
         loop {
@@ -91,7 +106,14 @@ impl Proxy {
                 connections.join_next().await;
             }
             match listener.accept().await {
-                Ok((stream, _)) => drop(connections.spawn(Arc::clone(&self).handle(stream))),
+                Ok((stream, _)) => {
+                    let proxy = Arc::clone(&self);
+                    proxy.connections.fetch_add(1, Ordering::SeqCst);
+                    connections.spawn(async move {
+                        Arc::clone(&proxy).handle(stream).await;
+                        proxy.connections.fetch_sub(1, Ordering::SeqCst);
+                    });
+                }
                 Err(_) => tokio::time::sleep(ACCEPT_RETRY).await,
             }
         }

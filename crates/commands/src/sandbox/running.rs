@@ -2,7 +2,7 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -14,9 +14,10 @@ use tokio::sync::{oneshot, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Shared;
+use super::cgroup::{Cgroup, Freezer};
 use super::disk::DiskMeter;
 use super::error::SpawnError;
-use super::launch::{self, Launched, Streams};
+use super::launch::{self, InitStreams, Launched, Streams};
 use super::processes::ProcessTable;
 use super::proxy::Proxy;
 use super::types::{CommandSpec, Exit, Finished};
@@ -37,15 +38,26 @@ pub struct RunningCommand {
     pub stderr: Option<pipe::Receiver>,
     /// The command's descriptor 3, with [`CommandSpec::has_report_pipe`].
     pub report: Option<pipe::Receiver>,
-    control: KillOnDrop,
+    control: Arc<Control>,
     exit: watch::Receiver<Option<Exit>>,
-    proxy: Option<(Arc<Proxy>, AbortOnDropHandle<()>)>,
+    proxy: Option<Arc<Proxy>>,
+    /// `None` for a command in a kept sandbox, which belongs to that sandbox's first process.
+    ownership: Option<Ownership>,
+}
+
+struct Ownership {
+    _processes: KillOnDrop,
+    _proxy: Option<AbortOnDropHandle<()>>,
 }
 
 /// The state that the handle and the thread share.
-struct Control {
+pub(super) struct Control {
     init: Init,
-    processes: ProcessTable,
+    pub processes: ProcessTable,
+    pub freezer: Option<Freezer>,
+    /// The mount points in a persistent `/tmp` or home directory that are not files of the session.
+    pub created_mount_points: Vec<String>,
+    is_ending: AtomicBool,
     /// Bit N is set if the node has sent signal N.
     sent_signals: AtomicU64,
     cpu_micros: AtomicU64,
@@ -57,7 +69,7 @@ struct KillOnDrop(Arc<Control>);
 
 impl Drop for KillOnDrop {
     fn drop(&mut self) {
-        self.0.init.kill();
+        self.0.kill();
     }
 }
 
@@ -76,13 +88,16 @@ impl RunningCommand {
     pub(super) async fn start(
         shared: Arc<Shared>,
         spec: CommandSpec,
+        init: Option<InitStreams>,
         proxy: Proxy,
     ) -> Result<Self, SpawnError> {
         let (sender, handles) = oneshot::channel();
         let thread = std::thread::Builder::new().name("command".to_owned());
         let spawned = thread.spawn(move || {
             let mut sender = Some(sender);
-            if let (Err(error), Some(sender)) = (supervise(&shared, &spec, &mut sender), sender) {
+            if let (Err(error), Some(sender)) =
+                (supervise(&shared, &spec, init, &mut sender), sender)
+            {
                 drop(sender.send(Err(error)));
             }
         });
@@ -93,6 +108,7 @@ impl RunningCommand {
 
     fn new(handles: Handles, proxy: Proxy) -> io::Result<Self> {
         let serving = handles.listener.map(|listener| proxy.serve(listener));
+        let (proxy, proxy_task) = serving.transpose()?.unzip();
         Ok(Self {
             stdin: Some(pipe::Sender::from_owned_fd(handles.streams.stdin)?),
             stdout: Some(pipe::Receiver::from_owned_fd(handles.streams.stdout)?),
@@ -102,15 +118,52 @@ impl RunningCommand {
                 .report
                 .map(pipe::Receiver::from_owned_fd)
                 .transpose()?,
-            control: handles.control,
+            control: Arc::clone(&handles.control.0),
             exit: handles.exit,
-            proxy: serving.transpose()?,
+            proxy,
+            ownership: Some(Ownership {
+                _processes: handles.control,
+                _proxy: proxy_task,
+            }),
         })
+    }
+
+    /// The handle, without streams, of a command that this first process of a kept sandbox has started.
+    pub(super) fn joined(&self, exit: watch::Receiver<Option<Exit>>) -> Self {
+        Self {
+            stdin: None,
+            stdout: None,
+            stderr: None,
+            report: None,
+            control: self.control(),
+            exit,
+            proxy: self.proxy.clone(),
+            ownership: None,
+        }
+    }
+
+    pub(super) fn control(&self) -> Arc<Control> {
+        Arc::clone(&self.control)
+    }
+
+    pub(super) fn exit_receiver(&self) -> watch::Receiver<Option<Exit>> {
+        self.exit.clone()
+    }
+
+    pub(super) fn has_open_tunnel(&self) -> bool {
+        self.proxy.as_deref().is_some_and(Proxy::has_connections)
+    }
+
+    pub(super) fn clear_denials(&self) {
+        self.proxy
+            .as_deref()
+            .into_iter()
+            .for_each(Proxy::clear_denials);
     }
 
     /// Sends a signal to the command's first process. Signal 0 and real-time signals are ignored.
     pub fn signal(&self, number: i32) {
-        let control = &self.control.0;
+        let control = &self.control;
         match Signal::from_named_raw(number) {
             Some(Signal::KILL) => self.kill(),
             Some(signal) => {
@@ -123,18 +176,23 @@ impl RunningCommand {
 
     /// Kills all the command's processes. [`Self::wait`] returns when they have exited.
     pub fn kill(&self) {
-        self.control.0.init.kill();
+        self.control.kill();
     }
 
-    /// The lowest TCP port on which the command is listening.
-    pub fn listening_port(&self) -> Option<u16> {
-        let ports = self.control.0.processes.listening_ports();
-        ports.filter(|port| *port != super::proxy::PORT).min()
+    /// The lowest TCP port on which the command is listening, other than those in `except`.
+    pub fn listening_port(&self, except: &[u16]) -> Option<u16> {
+        let ports = self.control.processes.listening_ports();
+        ports
+            .filter(|port| *port != super::proxy::PORT && !except.contains(port))
+            .min()
     }
 
-    /// The CPU time of all processes, as last measured.
+    /// The CPU time of all processes, as last measured. A kept sandbox counts that of its commands itself.
     pub fn cpu_time(&self) -> Duration {
-        Duration::from_micros(self.control.0.cpu_micros.load(Ordering::Relaxed))
+        if self.ownership.is_none() {
+            return Duration::ZERO;
+        }
+        Duration::from_micros(self.control.cpu_micros.load(Ordering::Relaxed))
     }
 
     /// Waits until all the command's processes have exited. This is cancel safe, and may be repeated.
@@ -145,14 +203,13 @@ impl RunningCommand {
             .await
             .ok()
             .and_then(|exit| *exit);
-        let proxy = self.proxy.as_ref().map(|(proxy, _)| proxy);
+        let proxy = self.proxy.as_ref();
         Finished {
             // If the thread panicked, the kernel has killed the command.
             exit: exit.unwrap_or(Exit::Signal(libc::SIGKILL)),
             cpu_time: self.cpu_time(),
             discarded_paths: self
                 .control
-                .0
                 .discarded_paths
                 .get()
                 .cloned()
@@ -166,6 +223,7 @@ impl RunningCommand {
 fn supervise(
     shared: &Shared,
     spec: &CommandSpec,
+    init: Option<InitStreams>,
     sender: &mut Option<HandlesSender>,
 ) -> Result<(), SpawnError> {
     let limits = &shared.config.limits;
@@ -179,21 +237,29 @@ fn supervise(
     let disk = DiskMeter::new(checkout).map_err(SpawnError::setup)?;
     let cgroup = shared.cgroups.as_ref().map(|tree| tree.create(limits));
     let cgroup = cgroup.transpose().map_err(SpawnError::setup)?;
+    let is_kept = init.is_some();
     let Launched {
         started,
         streams,
         status,
         mount_points,
-    } = launch::launch(shared, spec, cgroup.as_ref())?;
+    } = launch::launch(shared, spec, init, cgroup.as_ref())?;
     let Started {
         init,
         proc_directory,
         scratch,
         listener,
     } = started;
+    let kept_root = spec.persistent_root.as_ref().filter(|_| is_kept);
+    let kept_root = kept_root.and_then(|root| root.canonicalize().ok());
     let control = Arc::new(Control {
         init,
-        processes: ProcessTable::new(proc_directory),
+        processes: ProcessTable::new(proc_directory, is_kept),
+        freezer: cgroup.as_ref().map(Cgroup::freezer),
+        created_mount_points: kept_root
+            .map(|root| mount_points.created_destinations(&root))
+            .unwrap_or_default(),
+        is_ending: AtomicBool::new(false),
         sent_signals: AtomicU64::new(0),
         cpu_micros: AtomicU64::new(0),
         discarded_paths: OnceLock::new(),
@@ -226,6 +292,16 @@ fn supervise(
 }
 
 impl Control {
+    pub fn kill(&self) {
+        self.is_ending.store(true, Ordering::SeqCst);
+        self.init.kill();
+    }
+
+    /// Whether the processes are dead or have been killed.
+    pub fn is_ending(&self) -> bool {
+        self.is_ending.load(Ordering::SeqCst)
+    }
+
     /// Returns `false` if bubblewrap exits first, either because it failed or because the command was short.
     fn wait_until_executing(&self) -> Result<bool, SpawnError> {
         let deadline = Instant::now() + START_TIMEOUT;
@@ -249,9 +325,8 @@ impl Control {
             exceeded = watchdog.check();
             self.publish_cpu_time(watchdog);
         }
-        if exceeded.is_some() {
-            self.init.kill();
-        }
+        // Unless a limit was exceeded, they have all exited.
+        self.kill();
         let code = self.init.wait();
         let exceeded = exceeded.or_else(|| watchdog.check_finally());
         self.publish_cpu_time(watchdog);

@@ -52,6 +52,23 @@ impl MountPoints {
         })
     }
 
+    /// The destinations that did not exist before, as the sandbox names them. `persistent_root` must be canonical.
+    pub fn created_destinations(&self, persistent_root: &Path) -> Vec<String> {
+        let mut paths = Vec::new();
+        for (guest, name) in DIRECTORIES {
+            for destination in &self.destinations {
+                if let Ok(relative) = destination.strip_prefix(guest)
+                    && self
+                        .created
+                        .contains(&persistent_root.join(name).join(relative))
+                {
+                    paths.push(destination.to_string_lossy().into_owned());
+                }
+            }
+        }
+        paths
+    }
+
     /// The first few names that the command has left in the directories of the tmpfs `scratch`.
     pub fn discarded_paths(&self, scratch: &OwnedFd) -> Vec<String> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;

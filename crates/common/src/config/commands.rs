@@ -57,6 +57,10 @@ pub struct CommandsTable {
     tmp_mb: Option<u64>,
     /// Maximum total size of standard output and standard error, in MiB. Default: 16.
     output_mb: Option<u64>,
+    /// How long the processes of `keep_processes` continue without a run or forwarded bytes. Default: 1800.
+    background_secs: Option<u64>,
+    /// Maximum number of sessions with such processes on this node; 0 turns `keep_processes` off. Default: 8.
+    background_sessions: Option<u64>,
     /// The host user of commands if the node runs as root. Default: 65534.
     user_id: Option<u32>,
     /// The host group of commands if the node runs as root. Default: 65534.
@@ -103,6 +107,10 @@ pub struct CommandsConfig {
     pub timeout: Duration,
     /// Maximum timeout that a request may set.
     pub timeout_max: Duration,
+    /// How long kept processes continue without a run or forwarded bytes.
+    pub background_idle: Duration,
+    /// Maximum number of sessions with kept processes.
+    pub background_sessions: usize,
     /// The resource limits of one command.
     pub limits: CommandLimits,
     /// The host user that commands run as if the node runs as root.
@@ -244,6 +252,10 @@ impl CommandsTable {
         let timeout_secs = in_range("timeout-secs", timeout_secs, 1, DAY_SECS)?;
         let max_secs = self.timeout_secs_max.unwrap_or(timeout_secs.max(3600));
         let max_secs = in_range("timeout-secs-max", max_secs, timeout_secs, DAY_SECS)?;
+        let background_secs = self.background_secs.unwrap_or(1800);
+        let background_secs = in_range("background-secs", background_secs, 1, 365 * DAY_SECS)?;
+        let background_sessions = self.background_sessions.unwrap_or(8);
+        let background_sessions = in_range("background-sessions", background_sessions, 0, 1024)?;
         let (user_id, group_id) = (self.user_id, self.group_id);
         let (user_id, group_id) = (user_id.unwrap_or(NOBODY), group_id.unwrap_or(NOBODY));
         for (key, id) in [("user-id", user_id), ("group-id", group_id)] {
@@ -281,6 +293,8 @@ impl CommandsTable {
             private_hosts,
             timeout: Duration::from_secs(timeout_secs),
             timeout_max: Duration::from_secs(max_secs),
+            background_idle: Duration::from_secs(background_secs),
+            background_sessions: background_sessions as usize,
             limits: CommandLimits {
                 memory_bytes: bytes("memory-mb", self.memory_mb, 2048, 16)?,
                 processes: in_range("processes", self.processes.unwrap_or(512), 4, 1 << 20)?,

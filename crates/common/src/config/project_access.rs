@@ -60,6 +60,12 @@ impl ProjectAccess {
         })
     }
 
+    /// Whether every project that `other` may read is readable.
+    pub fn includes(&self, other: &Self) -> bool {
+        let mut projects = self.is_readable.keys();
+        projects.all(|project| self.allows(project) || !other.allows(project))
+    }
+
     /// The canonical path of the projects directory, if it may hold an unreadable project. Does blocking I/O.
     pub fn restricted_root(&self) -> Option<PathBuf> {
         let root = self.restricted_root.as_ref()?;

@@ -150,6 +150,7 @@ impl FinishGuard {
         reply.random_state_packages = random_state_packages;
         reply.warnings.append(&mut warnings);
         self.record.context.commands.attach_streams(&mut reply);
+        self.record.context.commands.attach_processes(&mut reply);
         if !is_paused && let Some(svg) = svg::source(&reply) {
             // Boxed because this future is large and rarely needed.
             Box::pin(self.add_png(&mut reply, svg, cpu, limits)).await;

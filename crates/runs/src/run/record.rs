@@ -306,6 +306,7 @@ impl ExecutionRecord {
     pub fn finish(&self, mut end: ExecutionEnd) -> Option<u64> {
         self.context.commands.attach_streams(&mut end.reply);
         self.context.commands.explain_timeout(&mut end.reply);
+        self.context.commands.explain_lost_processes(&mut end.reply);
         let retained_bytes = {
             let mut state = self.state();
             if state.execution.reply.status.is_final() {

@@ -192,6 +192,9 @@ async fn commit_run(
     };
     let committed = Box::pin(attempt.commit(stored.to_commit(packs), &mut on_unknown)).await?;
     record.is_committed.store(true, Ordering::Relaxed);
+    if matches!(committed, AttemptOutcome::Committed(_)) {
+        record.context.commands.committed().await;
+    }
     record.slot_holder.yield_if_deprioritized().await;
     match committed {
         AttemptOutcome::Committed(position) => Ok(ExecutionEnd {

@@ -12,6 +12,7 @@ use utoipa::ToSchema;
 use worker_protocol::ResultFile;
 
 use super::FilePath;
+use crate::run::KeptProcess;
 
 /// Maximum length of the media type of a returned `File`.
 const MEDIA_TYPE_BYTES_MAX: usize = 255;
@@ -53,6 +54,9 @@ pub struct RunAttachments {
     /// The output of a `bash` run with `separate_output`.
     #[serde(skip_serializing_if = "OutputStreams::is_absent")]
     pub streams: OutputStreams,
+    /// The processes that continue after a `bash` run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub processes: Vec<KeptProcess>,
 }
 
 /// The files that a run created or changed.

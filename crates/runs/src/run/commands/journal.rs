@@ -150,6 +150,7 @@ impl ReplayedCommands {
                     .and_modify(|command| command.inputs += 1);
                 self.input_sent.notify_waiters();
             }
+            Request::Publish { .. } | Request::RejectKeptFiles { .. } => {}
             Request::Close { id } => drop(self.state().open.remove(&id)),
         }
         Ok(super::empty_reply())

@@ -5,18 +5,22 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::checkout::{Checkout, CheckoutKey, Tree};
-use commands::{BeforeConnect, CommandSpec};
+use commands::checkout::{Changes, Checkout, CheckoutKey, Tree};
+use commands::{BeforeConnect, CommandSpec, RunningCommand, SpawnError};
 use common::caller::Owner;
 use egress::{CallContext, CallLogEntry};
 use futures::FutureExt as _;
+use serde_json::json;
 use sessions::SessionId;
 
 use super::journal::JournalPosition;
+use super::kept::{Hold, KeptProcess, Publication};
 use super::options::ScriptRun;
 use super::packs::with_packs;
 use super::process::Process;
-use super::protocol::{CommandEnd, CommandFailure, CommandLine, Events, Interest, Opened, Request};
+use super::protocol::{
+    CommandEnd, CommandFailure, CommandLine, Events, Interest, Opened, Purpose, Request,
+};
 use super::warnings::{CommandWarnings, server_advice};
 use super::{Commands, CommandsError, Reply, empty_reply, options_reply, reply_with};
 use crate::run::admission::{Admission, Admitted, RunSlot};
@@ -48,10 +52,17 @@ pub(super) struct LiveState {
     running: HashMap<u64, Running>,
     /// The CPU time of the commands that have ended.
     cpu_time: Duration,
-    warnings: CommandWarnings,
+    pub warnings: CommandWarnings,
     /// Determined together with `key`, because a checkout's top-level directories must not change.
     persist_tmp: bool,
     script: Option<ScriptRun>,
+    /// Whether the run is a `bash` run whose engine can keep processes.
+    has_opened_script: bool,
+    /// The session's kept sandbox, while this run has it.
+    pub hold: Option<Hold>,
+    pub publication: Option<Publication>,
+    /// The kept processes at the end of the script.
+    pub processes: Vec<KeptProcess>,
 }
 
 impl LiveState {
@@ -67,8 +78,10 @@ struct Reserved {
     id: u64,
     command: CommandLine,
     is_sync: bool,
+    purpose: Purpose,
     key: CheckoutKey,
-    checkout: Checkout,
+    /// `None` for the files of the kept sandbox.
+    checkout: Option<Checkout>,
     slot: Option<RunSlot>,
 }
 
@@ -78,7 +91,8 @@ struct Running {
     /// The files of the run, or of the slice of a durable program, that started the command.
     started_in: Weak<Workspace>,
     key: CheckoutKey,
-    checkout: Checkout,
+    /// `None` for a script in the kept sandbox.
+    checkout: Option<Checkout>,
     /// `None` if the command uses the run's own slot.
     slot: Option<RunSlot>,
     log_entry: Arc<CallLogEntry>,
@@ -103,10 +117,27 @@ impl LiveCommands {
                 command,
                 is_sync,
                 checkouts,
+                purpose,
+                kept,
             } => {
-                let opened = self.open(id, command, is_sync, &checkouts).await?;
-                return Ok(reply_with(&opened, Bytes::new()));
+                let lost = match self
+                    .open_kept(id, &command, purpose, &kept, workspace)
+                    .await
+                {
+                    Ok(opened) => return Ok(reply_with(&opened, Bytes::new())),
+                    Err(lost) => lost,
+                };
+                let opened = match purpose {
+                    Purpose::Refresh => Opened::default(),
+                    _ => self.open(id, command, is_sync, purpose, &checkouts).await?,
+                };
+                return Ok(reply_with(&Opened { lost, ..opened }, Bytes::new()));
             }
+            Request::Publish { base, tree } => {
+                let checkout = self.publish(base, (tree, body), workspace);
+                return Ok(reply_with(&json!({ "checkout": checkout }), Bytes::new()));
+            }
+            Request::RejectKeptFiles { cause } => self.reject_kept_files(&cause),
             Request::Start { id, tree } => {
                 return self.start(id, tree, body, workspace, calls).await;
             }
@@ -138,10 +169,21 @@ impl LiveCommands {
     }
 
     pub fn listening_port(&self) -> Option<u16> {
-        self.state()
-            .running
-            .values()
-            .find_map(|command| command.process.listening_port())
+        let state = self.state();
+        let known = state
+            .hold
+            .as_ref()
+            .map(Hold::known_ports)
+            .unwrap_or_default();
+        let mut commands = state.running.values();
+        commands.find_map(|command| command.process.listening_port(&known))
+    }
+
+    /// Whether the run is a script that could ask for `keep_processes`.
+    pub fn may_keep(&self) -> bool {
+        self.state().has_opened_script
+            && self.session.is_some()
+            && self.node.config().background_sessions > 0
     }
 
     pub fn cpu_time(&self) -> Duration {
@@ -164,8 +206,12 @@ impl LiveCommands {
 
     /// Fails if the worker has ignored the options of a `bash` run.
     pub fn require_options_support(&self) -> Result<(), CommandsError> {
-        match &self.state().script {
+        let state = self.state();
+        match &state.script {
             Some(script) if !script.is_acknowledged => Err(CommandsError::OptionsUnsupported),
+            Some(script) if script.options.keep_processes && !state.has_opened_script => {
+                Err(CommandsError::KeepingUnsupported)
+            }
             _ => Ok(()),
         }
     }
@@ -178,9 +224,55 @@ impl LiveCommands {
             .for_each(|command| self.abandon(command));
         let mut state = self.state();
         state.reserved = None;
+        state.hold = None;
+        state.publication = None;
         if let Some(key @ CheckoutKey::Run(_)) = state.key.take() {
             self.node.checkouts.retire(key);
         }
+    }
+
+    /// Reserves the files of the session's kept sandbox. Otherwise fails with why the processes that the worker knows
+    /// have ended, if it knows any.
+    async fn open_kept(
+        &self,
+        id: u64,
+        command: &CommandLine,
+        purpose: Purpose,
+        tokens: &[String],
+        workspace: &Arc<Workspace>,
+    ) -> Result<Opened, Option<String>> {
+        {
+            let mut state = self.state();
+            // An honest worker asks once, before anything else runs. A second request would wait for the first.
+            if purpose == Purpose::Program || state.has_opened_script || state.hold.is_some() {
+                return Err(None);
+            }
+            state.has_opened_script = purpose == Purpose::Script;
+        }
+        let token = match purpose {
+            Purpose::Refresh => self.prepare_refresh(tokens).await,
+            _ => self.join(command, tokens, workspace).await,
+        };
+        let token = token.map_err(|cause| Some(cause.to_string()))?;
+        let key = self.node.checkout_key(self.session).await;
+        let mut state = self.state();
+        let persist_tmp = state.hold.as_ref().is_some_and(Hold::persists_tmp);
+        state.persist_tmp |= persist_tmp;
+        state.reserved = Some(Reserved {
+            id,
+            command: command.clone(),
+            is_sync: true,
+            purpose,
+            key,
+            checkout: None,
+            slot: None,
+        });
+        Ok(Opened {
+            checkout: Some(token),
+            is_kept: true,
+            persist_tmp,
+            ..Opened::default()
+        })
     }
 
     async fn open(
@@ -188,6 +280,7 @@ impl LiveCommands {
         id: u64,
         command: CommandLine,
         is_sync: bool,
+        purpose: Purpose,
         tokens: &[String],
     ) -> Result<Opened, CommandFailure> {
         self.require_options_support()
@@ -239,8 +332,9 @@ impl LiveCommands {
             id,
             command,
             is_sync,
+            purpose,
             key,
-            checkout,
+            checkout: Some(checkout),
             slot,
         });
         Ok(opened)
@@ -271,6 +365,13 @@ impl LiveCommands {
             .filter(|reserved| reserved.id == id);
         let reserved = reserved.ok_or_else(CommandFailure::lost)?;
         let position = JournalPosition::new(id, &reserved.command);
+        if reserved.purpose == Purpose::Refresh {
+            let events = Events {
+                end: Some(self.refresh((tree, body), workspace).await),
+                ..Events::default()
+            };
+            return Ok(position.record(calls.journal.as_deref(), &events));
+        }
         let log_entry = calls.call_log.begin();
         let program = &reserved.command.program;
         log_entry.set_target(
@@ -296,82 +397,128 @@ impl LiveCommands {
     /// Returns an end if the program could not be started.
     async fn launch(
         &self,
-        Reserved {
-            id,
-            command,
-            is_sync,
-            key,
-            checkout,
-            slot,
-        }: Reserved,
+        reserved: Reserved,
         (tree, body): (Tree, Bytes),
         workspace: &Arc<Workspace>,
         calls: &CallContext,
         log_entry: &Arc<CallLogEntry>,
     ) -> Result<Option<CommandEnd>, CommandFailure> {
+        let Reserved {
+            id, command, key, ..
+        } = reserved;
+        let position = JournalPosition::new(id, &command);
+        let register = |command: RunningCommand, checkout: Option<Checkout>| {
+            let mut state = self.state();
+            let stdin = state
+                .script
+                .as_ref()
+                .map(ScriptRun::stdin)
+                .unwrap_or_default();
+            let running = Running {
+                process: Process::start(command, self.node.config().limits.output_bytes, stdin),
+                is_sync: reserved.is_sync,
+                started_in: Arc::downgrade(workspace),
+                key,
+                checkout,
+                slot: reserved.slot,
+                log_entry: Arc::clone(log_entry),
+                position,
+            };
+            state.running.insert(id, running);
+            Ok(None)
+        };
         if !self.node.workspaces.has_disk_space() {
             return Err(CommandFailure::new(
                 "ENOSPC",
                 "the node's disk is nearly full, so it starts no commands",
             ));
         }
+        let Some(checkout) = reserved.checkout else {
+            let joined = self.start_joined(command, (tree, body), workspace, calls, log_entry);
+            return register(joined.await?, None);
+        };
         let checkout = with_packs(workspace, false, move |packs, cancelled| {
             checkout.update(&tree, &body, packs, cancelled)
         })
         .await?;
-        let config = self.node.sandbox.config();
-        if config.has_writable_mount() {
+        if self.node.config().has_writable_mount() {
             let recorded = calls.before_side_effect(log_entry).await;
             recorded
                 .map_err(|failure| CommandFailure::new(failure.code.as_str(), &failure.message))?;
         }
-        let position = JournalPosition::new(id, &command);
-        let (has_report_pipe, stdin) = match &self.state().script {
-            Some(script) => (script.options.separate_output, script.stdin()),
-            None => (false, Bytes::new()),
-        };
+        let spec = self.spec(command, &checkout, workspace).await?;
+        let spec = self.with_run(spec, calls, log_entry);
+        let failure =
+            |error: SpawnError| CommandFailure::new(error.errno_name().unwrap_or("EIO"), &error);
+        let keeps = self
+            .state()
+            .script
+            .as_ref()
+            .is_some_and(|script| script.options.keep_processes);
+        if let Some(session) = self
+            .session
+            .filter(|_| keeps && reserved.purpose == Purpose::Script)
+        {
+            let started = self
+                .start_kept((session, key), checkout, spec, workspace)
+                .await;
+            return register(started.map_err(failure)?, None);
+        }
+        match self.node.sandbox.spawn(spec).await {
+            Ok(command) => register(command, Some(checkout)),
+            Err(error) => {
+                let end = CommandEnd {
+                    checkout: checkout.token().map(str::to_owned),
+                    ..failure(error).into()
+                };
+                self.node.checkouts.release(key, checkout);
+                Ok(Some(end))
+            }
+        }
+    }
+
+    /// The program, and all that its sandbox may reach.
+    pub(super) async fn spec(
+        &self,
+        command: CommandLine,
+        checkout: &Checkout,
+        workspace: &Workspace,
+    ) -> Result<CommandSpec, CommandFailure> {
         let spec = CommandSpec {
             persistent_root: checkout.persistent_root(),
             downloads: Some(checkout.downloads()),
             has_pnpm_store_in_home: checkout.has_pnpm_store_in_home(),
-            has_report_pipe,
             env: command.env.into_iter().collect(),
             cwd: command.cwd,
-            extra_mounts: self.node.dependency_mounts(&checkout).await,
+            extra_mounts: self.node.dependency_mounts(checkout).await,
             host_lists: self.host_lists.clone(),
-            lease: calls.lease.clone(),
-            before_connect: Some(record_side_effect(calls, log_entry)),
             ..CommandSpec::new(command.program, command.args, checkout.workspace())
         };
         let project = command
             .project
             .and_then(|path| self.node.project_directory(&path, &workspace.projects));
+        let config = self.node.config();
         let spec =
             super::project_mounts::arrange(spec, config, workspace.projects.clone(), project).await;
-        let spec = spec.map_err(|error| CommandFailure::new("EIO", &error))?;
-        match self.node.sandbox.spawn(spec).await {
-            Ok(command) => {
-                let running = Running {
-                    process: Process::start(command, config.limits.output_bytes, stdin),
-                    is_sync,
-                    started_in: Arc::downgrade(workspace),
-                    key,
-                    checkout,
-                    slot,
-                    log_entry: Arc::clone(log_entry),
-                    position,
-                };
-                self.state().running.insert(id, running);
-                Ok(None)
-            }
-            Err(error) => {
-                let end = CommandEnd {
-                    checkout: checkout.token().map(str::to_owned),
-                    ..CommandFailure::new(error.errno_name().unwrap_or("EIO"), &error).into()
-                };
-                self.node.checkouts.release(key, checkout);
-                Ok(Some(end))
-            }
+        spec.map_err(|error| CommandFailure::new("EIO", &error))
+    }
+
+    /// Connects a command to this run's streams, lease and record of side effects.
+    pub(super) fn with_run(
+        &self,
+        spec: CommandSpec,
+        calls: &CallContext,
+        log_entry: &Arc<CallLogEntry>,
+    ) -> CommandSpec {
+        let state = self.state();
+        CommandSpec {
+            has_report_pipe: state
+                .script
+                .as_ref()
+                .is_some_and(|script| script.options.separate_output),
+            lease: calls.lease.clone(),
+            before_connect: Some(record_side_effect(calls, log_entry)),
+            ..spec
         }
     }
 
@@ -382,8 +529,8 @@ impl LiveCommands {
             .running
             .get(&id)
             .is_some_and(|command| command.is_sync);
-        if is_sync && let Some(port) = self.process(id)?.listening_port() {
-            self.state().warnings.add(server_advice(port));
+        if is_sync && let Some(port) = self.process(id)?.listening_port(&[]) {
+            self.state().warnings.add(server_advice(port, false));
         }
         self.send(id, |process| process.signal(signal))
     }
@@ -436,25 +583,21 @@ impl LiveCommands {
         end: CommandEnd,
         workspace: &Arc<Workspace>,
     ) -> Result<CommandEnd, CommandFailure> {
-        if end.code.is_none() {
+        if running.checkout.is_some() && end.code.is_none() {
             self.abandon(running);
             return Ok(end);
         }
+        let Some(checkout) = running.checkout else {
+            return self.finish_kept(end, workspace).await;
+        };
         let discarded = running.process.discarded_paths().await;
-        let checkout = running.checkout;
         // After a step, the files that the command started with may be deleted, and a trim may free their packs.
         let may_retain = running.started_in.ptr_eq(&Arc::downgrade(workspace));
         let (checkout, changes) = with_packs(workspace, may_retain, move |packs, cancelled| {
             checkout.scan(packs, cancelled)
         })
         .await?;
-        {
-            let state = &mut *self.state();
-            state.warnings.add_omitted_files(&changes);
-            state
-                .warnings
-                .add_temporary_files(&discarded, state.persist_tmp);
-        }
+        self.warn_of_files(&changes, &discarded);
         let token = checkout.token().map(str::to_owned);
         self.node.checkouts.release(running.key, checkout);
         Ok(CommandEnd {
@@ -462,6 +605,14 @@ impl LiveCommands {
             checkout: token,
             ..end
         })
+    }
+
+    pub(super) fn warn_of_files(&self, changes: &Changes, discarded: &[String]) {
+        let state = &mut *self.state();
+        state.warnings.add_omitted_files(changes);
+        state
+            .warnings
+            .add_temporary_files(discarded, state.persist_tmp);
     }
 
     fn abandon(
@@ -474,7 +625,14 @@ impl LiveCommands {
             ..
         }: Running,
     ) {
+        if let Some(hold) = self.state().hold.take_if(|_| checkout.is_none()) {
+            // It records the cause before it kills the processes.
+            drop(hold);
+        }
         process.kill();
+        let Some(checkout) = checkout else {
+            return;
+        };
         self.node
             .checkouts
             .release_dirty(key, checkout, async move {
@@ -501,7 +659,7 @@ impl LiveCommands {
         process.ok_or_else(CommandFailure::lost)
     }
 
-    fn state(&self) -> MutexGuard<'_, LiveState> {
+    pub(super) fn state(&self) -> MutexGuard<'_, LiveState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -2,9 +2,11 @@
 //!
 //! * `node`: the sandbox and the checkouts; `live`: the commands of one execution; `process`: their streams.
 //! * `protocol`: the worker's blocking calls; `wake`: its host call; `packs`: file contents.
+//! * `kept`: the sandboxes whose processes continue between the commands of a session.
 //! * `journal`: recording and replay; `script` and `options`: `bash` runs; `warnings`: lost files.
 
 mod journal;
+mod kept;
 mod live;
 mod node;
 mod options;
@@ -31,6 +33,7 @@ use worker_protocol::BlockingCall;
 
 use self::journal::ReplayedCommands;
 pub(super) use self::journal::journal_packs;
+pub use self::kept::{KeptProcess, PortConnection, PortError};
 use self::live::{LiveCommands, LiveState};
 pub use self::node::Commands;
 pub use self::node::{DEPENDENCY_DIRECTORIES, ORIGINAL_LINK, VENV_MARKER};
@@ -171,13 +174,39 @@ impl RunCommands {
     pub fn explain_timeout(&self, reply: &mut StoredReply) {
         if reply.status == Status::TimedOut
             && let Some(error) = &mut reply.error
-            && let Some(port) = self.live().and_then(LiveCommands::listening_port)
+            && let Some(commands) = self.live()
+            && let Some(port) = commands.listening_port()
         {
-            let mut hint = warnings::server_advice(port);
+            let mut hint = warnings::server_advice(port, commands.may_keep());
             if let Some(usual) = &error.hint {
                 hint.extend([". If it would have ended by itself, ", usual]);
             }
             error.hint = Some(hint.into());
+        }
+    }
+
+    /// Adds the processes that the run leaves behind to its reply.
+    pub fn attach_processes(&self, reply: &mut StoredReply) {
+        let processes = self
+            .live()
+            .map(LiveCommands::take_processes)
+            .unwrap_or_default();
+        if !processes.is_empty() {
+            Arc::make_mut(reply.delivered.get_or_insert_default()).processes = processes;
+        }
+    }
+
+    /// Lets the session's kept processes continue, and see the run's files. Call it once the run is committed.
+    pub async fn committed(&self) {
+        if let Some(commands) = self.live() {
+            Box::pin(commands.commit_kept()).await;
+        }
+    }
+
+    /// Warns if the end of the run ends the session's kept processes.
+    pub fn explain_lost_processes(&self, reply: &mut StoredReply) {
+        if let Some(commands) = self.live() {
+            commands.warn_of_uncommitted(reply);
         }
     }
 

@@ -1,4 +1,4 @@
-//! The state that all commands of a node share: the sandbox and the checkouts.
+//! The state that all commands of a node share: the sandbox, the checkouts and the kept processes.
 
 use std::io;
 use std::path::{Component, Path, PathBuf};
@@ -10,10 +10,12 @@ use base::erased::{self, spawn_blocking};
 use cluster::node::Cluster;
 use commands::checkout::{Checkout, CheckoutKey, CheckoutSettings, Checkouts};
 use commands::{ExtraMount, Sandbox};
-use common::config::{CommandsConfig, ProjectAccess};
+use common::config::{CommandsConfig, ProjectAccess, WorkspaceConfig};
 use sessions::SessionId;
+use stored_data::quotas::Quotas;
 
 use super::CommandsError;
+use super::kept::{EndCause, KeptSandboxes};
 use super::protocol::CommandFailure;
 use crate::run::{Error, ExecutionRequest, FeatureProvider, RunFeatures, RunScope, Runs};
 use crate::workspace::Workspaces;
@@ -39,7 +41,10 @@ pub struct Commands {
     pub(super) sandbox: Sandbox,
     pub(super) checkouts: Checkouts,
     pub(super) workspaces: Workspaces,
-    cluster: Option<Cluster>,
+    pub(super) workspace_config: WorkspaceConfig,
+    pub(super) kept: KeptSandboxes,
+    pub(super) quotas: Quotas,
+    pub(super) cluster: Option<Cluster>,
     /// The host directory of the `projects` mount.
     projects: Option<PathBuf>,
     last_run: AtomicU64,
@@ -64,6 +69,9 @@ impl Runs {
         let commands = Arc::new(Commands {
             checkouts: Checkouts::new(directory, settings)?,
             workspaces: inner.workspaces.clone(),
+            workspace_config: inner.config.workspace.clone(),
+            kept: KeptSandboxes::default(),
+            quotas: inner.quotas.clone(),
             cluster: inner.cluster.clone(),
             projects: projects.map(|mount| mount.directory.clone()),
             last_run: AtomicU64::new(0),
@@ -83,6 +91,9 @@ impl Runs {
 impl FeatureProvider for Commands {
     fn provide(&self, _: &RunScope<'_>, features: &mut RunFeatures) -> Result<(), Error> {
         features.announce("commands", true.into());
+        if self.config().background_sessions > 0 {
+            features.announce("keeps_processes", true.into());
+        }
         Ok(())
     }
 
@@ -93,6 +104,10 @@ impl FeatureProvider for Commands {
     fn capabilities(&self) -> Vec<String> {
         vec!["commands".to_owned()]
     }
+
+    fn pins(&self, session: &SessionId) -> bool {
+        self.kept.get(session).is_some()
+    }
 }
 
 impl Commands {
@@ -101,8 +116,9 @@ impl Commands {
         self.sandbox.config()
     }
 
-    /// Deletes the idle checkouts and waits until they are gone.
+    /// Ends all kept processes, deletes the idle checkouts and waits until they are gone.
     pub async fn delete_checkouts(&self) {
+        self.end_kept(|_| true, EndCause::NodeLeft).await;
         self.checkouts.clear().await;
     }
 
@@ -119,6 +135,8 @@ impl Commands {
                     .is_none()
             {
                 self.checkouts.retire(key);
+                self.end_kept(|kept| kept == key, EndCause::SessionChanged)
+                    .await;
             }
         }
         self.checkouts.finish_deletions().await

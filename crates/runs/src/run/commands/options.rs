@@ -26,6 +26,9 @@ pub struct ScriptOptions {
     pub cwd: Option<String>,
     /// Whether the reply has standard output and standard error separately.
     pub separate_output: bool,
+    /// Whether the processes that the script leaves behind continue.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keep_processes: bool,
 }
 
 /// The options of a `bash` run are invalid.
@@ -69,6 +72,7 @@ impl ScriptOptions {
             ("env", !self.env.is_empty()),
             ("cwd", self.cwd.is_some()),
             ("separate_output", self.separate_output),
+            ("keep_processes", self.keep_processes),
         ];
         let Some((field, _)) = fields.into_iter().find(|(_, is_set)| *is_set) else {
             return Ok(None);
@@ -104,6 +108,7 @@ impl ScriptOptions {
             env: self.env.clone(),
             cwd: self.cwd.clone(),
             separate_output: self.separate_output,
+            keep_processes: self.keep_processes,
         }
     }
 

@@ -97,8 +97,8 @@ impl Process {
         self.command.kill();
     }
 
-    pub(crate) fn listening_port(&self) -> Option<u16> {
-        self.command.listening_port()
+    pub(crate) fn listening_port(&self, except: &[u16]) -> Option<u16> {
+        self.command.listening_port(except)
     }
 
     pub(crate) fn cpu_time(&self) -> Duration {

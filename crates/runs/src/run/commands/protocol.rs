@@ -6,6 +6,8 @@ use commands::checkout::{CheckoutError, Tree};
 use common::error_code::{CallerError, ErrorCode};
 use serde::{Deserialize, Serialize};
 
+use super::KeptProcess;
+
 /// A request about the command `id`, a number that the worker chooses.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -18,6 +20,20 @@ pub(super) enum Request {
         command: CommandLine,
         is_sync: bool,
         checkouts: Vec<String>,
+        #[serde(default)]
+        purpose: Purpose,
+        /// The tokens of the states of the session's kept sandbox that the worker knows.
+        #[serde(default)]
+        kept: Vec<String>,
+    },
+    /// Offers the run's changes since the state `base` to the kept sandbox. Returns the new state's token as `checkout`.
+    Publish {
+        base: String,
+        tree: Tree,
+    },
+    /// Ends the kept sandbox, because its changes do not fit into the workspace.
+    RejectKeptFiles {
+        cause: String,
     },
     /// Updates the checkout and starts the program.
     Start {
@@ -47,7 +63,20 @@ pub(super) enum Request {
     },
 }
 
-#[derive(Deserialize)]
+/// What a worker opens a checkout for.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Purpose {
+    /// A program with a sandbox of its own. Engines before 0.7.0 know nothing else.
+    #[default]
+    Program,
+    /// The script of a `bash` run, which joins the session's kept sandbox if there is one.
+    Script,
+    /// No program: the reply to [`Request::Start`] has the changes that kept processes have made.
+    Refresh,
+}
+
+#[derive(Clone, Deserialize)]
 pub(super) struct CommandLine {
     pub program: String,
     pub args: Vec<String>,
@@ -76,6 +105,10 @@ pub(super) struct Opened {
     pub is_replay: bool,
     /// The worker should also describe `/tmp` and the home directory.
     pub persist_tmp: bool,
+    /// `checkout` names a state of the session's kept sandbox.
+    pub is_kept: bool,
+    /// Why the sandbox that the worker knows has ended.
+    pub lost: Option<String>,
 }
 
 /// The reply to [`Request::Start`] and [`Request::Poll`].
@@ -98,6 +131,28 @@ pub(super) struct CommandEnd {
     pub changes: Option<Tree>,
     /// The token of the checkout's state after those changes.
     pub checkout: Option<String>,
+    /// Set if the checkout is that of a kept sandbox, which continues.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub processes: Option<Vec<KeptProcess>>,
+    /// Why the kept sandbox has ended without its files being read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost: Option<String>,
+}
+
+impl CommandEnd {
+    /// An end that brings changes, and as yet no exit code.
+    pub fn with_files(
+        changes: Tree,
+        checkout: Option<String>,
+        processes: Option<Vec<KeptProcess>>,
+    ) -> Self {
+        Self {
+            changes: Some(changes).filter(|tree| !tree.entries.is_empty()),
+            checkout,
+            processes,
+            ..Self::default()
+        }
+    }
 }
 
 /// Why a command could not start or finish. `code` is an [`ErrorCode`] or the name of an errno value.

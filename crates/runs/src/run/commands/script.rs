@@ -5,6 +5,7 @@ use common::config::CommandsConfig;
 use common::error_code::{CallerError, ErrorCode};
 use common::util::shorten;
 use serde::Deserialize;
+use sessions::Target;
 use worker_protocol::Done;
 
 use super::protocol::CommandFailure;
@@ -40,15 +41,36 @@ pub enum CommandsError {
          `separate_output`; run `mcp-v8 session migrate SESSION`, or rebuild the template"
     )]
     OptionsUnsupported,
+    /// The session's engine predates kept processes.
+    #[error(
+        "the session runs in an older engine, which does not support `keep_processes`; use a new session, or run \
+         `mcp-v8 session migrate SESSION`"
+    )]
+    KeepingUnsupported,
+    /// The operator has turned kept processes off.
+    #[error(
+        "this node keeps no processes, because `background-sessions` of [commands] is 0; omit `keep_processes`"
+    )]
+    KeepingOff,
+    /// Processes can be kept only in a session.
+    #[error("`keep_processes` requires `session`, whose later commands share the processes")]
+    KeepingNeedsSession,
 }
 
 impl CallerError for CommandsError {
     fn code(&self) -> ErrorCode {
         match self {
-            Self::Off => ErrorCode::CommandsOff,
+            Self::Off | Self::KeepingOff => ErrorCode::CommandsOff,
+            Self::KeepingNeedsSession => ErrorCode::InvalidRequest,
             Self::Forbidden => ErrorCode::Forbidden,
-            Self::OldEngine | Self::OptionsUnsupported => ErrorCode::EngineUnavailable,
+            Self::OldEngine | Self::OptionsUnsupported | Self::KeepingUnsupported => {
+                ErrorCode::EngineUnavailable
+            }
         }
+    }
+
+    fn field(&self) -> Option<&'static str> {
+        matches!(self, Self::KeepingOff | Self::KeepingNeedsSession).then_some("keep_processes")
     }
 
     fn hint(&self) -> Option<&'static str> {
@@ -69,6 +91,14 @@ pub(in crate::run) struct ScriptOutcome {
     /// Further warnings, such as the one about background processes.
     #[serde(default)]
     notes: Vec<String>,
+}
+
+impl ExecutionRequest {
+    fn keeps_processes(&self) -> bool {
+        self.script
+            .as_ref()
+            .is_some_and(|script| script.keep_processes)
+    }
 }
 
 impl Inner {
@@ -96,6 +126,9 @@ impl Inner {
         if request.replay_journal.is_none() {
             let commands = self.commands.get().ok_or(CommandsError::Off)?;
             commands.require_role(request)?;
+            if request.keeps_processes() && commands.config().background_sessions == 0 {
+                return Err(CommandsError::KeepingOff.into());
+            }
         }
         self.script_limits_anywhere(request)
     }
@@ -106,6 +139,13 @@ impl Inner {
         request: &ExecutionRequest,
     ) -> Result<Limits, Error> {
         self.require_feature(Feature::Commands)?;
+        // A replay has no session, and takes the processes from its journal.
+        if request.keeps_processes() && request.replay_journal.is_none() {
+            if !matches!(request.target, Some(Target::Session(_))) {
+                return Err(CommandsError::KeepingNeedsSession.into());
+            }
+            self.require_feature(Feature::KeptProcesses)?;
+        }
         let bounds = |config: &CommandsConfig| {
             [config.timeout, config.timeout_max].map(|timeout| timeout.as_millis() as u64)
         };

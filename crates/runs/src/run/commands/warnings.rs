@@ -2,6 +2,7 @@
 
 use commands::checkout::Changes;
 
+use super::kept::{EndCause, KeptProcess};
 use crate::diff::quoted_path;
 
 const WARNINGS_MAX: usize = 8;
@@ -45,12 +46,33 @@ impl CommandWarnings {
     }
 }
 
-/// The remedy for a server that ran until it was killed.
-pub(super) fn server_advice(port: u16) -> String {
+/// The remedy for a server that ran until it was killed. `may_keep` is whether the run could have kept its processes.
+pub(super) fn server_advice(port: u16, may_keep: bool) -> String {
+    if may_keep {
+        return format!(
+            "the command was listening on port {port}. Start a server in the background (`SERVER &`) with \
+             `keep_processes`, and query it in later commands"
+        );
+    }
     format!(
         "the command was listening on port {port}. A server ends with its command, so start it in the background and \
          query it in the same command: `SERVER >/tmp/log 2>&1 & curl -s --retry 30 --retry-connrefused --retry-delay 1 \
          http://localhost:{port}/; kill $!`"
+    )
+}
+
+/// The warning about kept processes that have been ended. `kept.js` in the worker writes the same one.
+pub(super) fn lost_processes(processes: &[KeptProcess], cause: &EndCause) -> String {
+    let mut names: Vec<&str> = Vec::new();
+    for process in processes {
+        if !names.contains(&process.name.as_str()) {
+            names.push(&process.name);
+        }
+    }
+    format!(
+        "the session's background processes ({}) were ended, because {cause}. What they wrote since the last run is \
+         lost, and nothing was restarted",
+        names.join(", ")
     )
 }
 

@@ -1,10 +1,11 @@
 // A command that runs on the node, controlled through blocking calls. The requests are `Request` in
-// `crates/service/src/commands/protocol.rs`.
+// `crates/runs/src/run/commands/protocol.rs`.
 
 const { COMMAND, ask } = require("internal:ask");
 const activity = require("internal:commands/activity");
 const { apply } = require("internal:commands/apply");
 const { currentVersion, describe, isCurrent } = require("internal:commands/describe");
+const kept = require("internal:commands/kept");
 const { cwd } = require("internal:cwd");
 // Creates the standard directories.
 require("internal:workspace");
@@ -16,9 +17,10 @@ const { root } = require("internal:workspace/paths");
  * @property {string[]} args
  * @property {string} [cwd]
  * @property {Record<string, string>} [env] added to the environment that the operator has configured
+ * @property {"program" | "script" | "refresh"} [purpose] `Purpose` in `protocol.rs`
  *
  * @typedef {{ code: string, message: string }} CommandError
- * @typedef {{ code: number | null, signal: number | null, error: CommandError | undefined }} CommandEnd
+ * @typedef {{ code: number | null, signal: number | null, error: CommandError | undefined, isKept?: boolean }} CommandEnd
  * @typedef {{ output: boolean, drain: boolean }} Interest the events to wait for besides the end of the command
  */
 
@@ -34,10 +36,11 @@ const CHECKOUTS_MAX = 8;
 const checkouts = new Map();
 let lastId = 0;
 
-/** @param {object} request @param {Uint8Array | Uint8Array[]} [body] */
-const call = (request, body) => {
+/** @param {object} request @param {Uint8Array | Uint8Array[]} [body] @param {boolean} isActivity */
+const call = (request, body, isActivity = true) => {
   const answer = ask(COMMAND, request, body);
   if (answer.reply.error !== undefined) throw answer.reply.error;
+  if (!isActivity) return answer;
   if (activity.lastRun !== host.shared[internal.RUN]) activity.changesBefore = currentVersion().changes;
   activity.lastRun = host.shared[internal.RUN];
   return answer;
@@ -79,9 +82,13 @@ exports.RemoteCommand = class {
   /** The workspace version that the command started with. */
   #version = currentVersion();
   #command;
+  #purpose;
+  /** Whether the checkout is that of the kept sandbox. */
+  #isJoined = false;
 
   /** @param {CommandOptions} options */
-  constructor({ file, args, cwd: directory = ".", env = {} }) {
+  constructor({ file, args, cwd: directory = ".", env = {}, purpose = "program" }) {
+    this.#purpose = purpose;
     /** @param {unknown} value */
     const text = (value) => String(value).toWellFormed();
     this.#command = {
@@ -103,13 +110,22 @@ exports.RemoteCommand = class {
    */
   start(isSync) {
     const { id } = this;
-    const opened = call({ open: { id, command: this.#command, is_sync: isSync, checkouts: [...checkouts.keys()] } }).reply;
+    const purpose = this.#purpose;
+    const isCommand = purpose !== "refresh";
+    const tokens = { checkouts: [...checkouts.keys()], kept: [...kept.states.keys()] };
+    const opened = call({ open: { id, command: this.#command, is_sync: isSync, purpose, ...tokens } }, undefined, isCommand).reply;
     if (opened.is_busy) return undefined;
-    const since = checkouts.get(opened.checkout);
+    this.#isJoined = opened.is_kept === true;
+    if (purpose !== "program" && !opened.is_replay) {
+      kept.options.persistsTmp = opened.persist_tmp === true;
+      if (!this.#isJoined) kept.lose(opened.lost, isCommand);
+      if (!this.#isJoined && !isCommand) return { end: undefined };
+    }
+    const since = (this.#isJoined ? kept.states : checkouts).get(opened.checkout);
     checkouts.delete(opened.checkout);
     const { tree, body } = describe(opened.is_replay ? currentVersion() : since, opened.persist_tmp === true);
     this.#version = currentVersion();
-    return { end: this.#finish(call({ start: { id, tree } }, body).reply.end) };
+    return { end: this.#finish(call({ start: { id, tree } }, body, isCommand).reply.end) };
   }
 
   /** Sends input. Call it only after the previous input has drained. @param {Uint8Array} bytes */
@@ -156,10 +172,24 @@ exports.RemoteCommand = class {
     try {
       const isExact = end.changes === null || apply(end.changes);
       // If the workspace changed while the command ran, the checkout still lacks those changes.
-      if (isExact && end.checkout !== null) remember(end.checkout, wasCurrent ? currentVersion() : this.#version);
+      const version = wasCurrent ? currentVersion() : this.#version;
+      if (end.processes !== undefined) kept.keep(end.processes, end.checkout, version);
+      else if (isExact && end.checkout !== null) remember(end.checkout, version);
     } catch (error) {
-      return exports.failure(error);
+      const failed = exports.failure(error);
+      if (end.processes !== undefined) ask(COMMAND, { reject_kept_files: { cause: failed.error?.message } });
+      this.#endKept(`their files could not be stored: ${failed.error?.message}`);
+      return failed;
     }
-    return { code: end.code, signal: end.signal, error: end.failure ?? undefined };
+    if (end.processes === undefined) this.#endKept(end.code === null ? (end.lost ?? "a command could not start") : undefined);
+    const isKept = this.#isJoined || end.processes !== undefined;
+    return { code: end.code, signal: end.signal, error: end.failure ?? undefined, isKept };
+  }
+
+  /** @param {string | undefined} cause `undefined` if the processes had all exited, and their files were read */
+  #endKept(cause) {
+    if (this.#purpose === "program") return;
+    if (cause === undefined) kept.forget();
+    else kept.lose(cause, this.#purpose === "script");
   }
 };

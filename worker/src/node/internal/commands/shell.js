@@ -21,7 +21,7 @@ const NAMED_PROCESSES_MAX = 5;
 
 /**
  * `ScriptOptions` in `crates/runs/src/run/commands/options.rs`.
- * @typedef {{ env: Record<string, string>, cwd: string | null, separate_output: boolean }} ScriptOptions
+ * @typedef {{ env: Record<string, string>, cwd: string | null, separate_output: boolean, keep_processes: boolean | undefined }} ScriptOptions
  */
 
 // The wrapper merges the script's standard error into its standard output, which keeps the two in order and frees the
@@ -160,11 +160,15 @@ const saveState = ({ first, last }, exitCode, temporary) => {
   return `${cause}; the working directory and exported variables were saved as they were at the last \`${last.reason}\``;
 };
 
-/** @param {string[]} names */
-const backgroundWarning = (names) => {
+/** @param {string[]} names @param {boolean} isInSession */
+const backgroundWarning = (names, isInSession) => {
   const subject = names.length === 1 ? "1 background process was" : `${names.length} background processes were`;
   const list = [...new Set(names)].slice(0, NAMED_PROCESSES_MAX).join(", ");
-  return `${subject} ended with the command (${list}). Start a server and its client in one command, or use \`wait\``;
+  const remedy =
+    isInSession && internal.features().keeps_processes
+      ? "Pass `keep_processes` to keep them running, or use `wait`"
+      : "Start a server and its client in one command, or use `wait`";
+  return `${subject} ended with the command (${list}). ${remedy}`;
 };
 
 /**
@@ -184,6 +188,7 @@ exports.runScript = (script) => {
   const setup = restoreScript(cwd, env) + hooksFor(script, isStateKept);
   const text = options === undefined ? script : `${script.replaceAll("\0", "")}\0`;
   const command = {
+    purpose: /** @type {const} */ ("script"),
     file: "bash",
     args: ["-c", wrapperFor(options)],
     cwd: ROOT,
@@ -196,7 +201,7 @@ exports.runScript = (script) => {
     if (fd <= decoders.length) print(LOG_LEVEL, decoders[fd - 1].write(bytes), true);
     else reports.write(bytes);
   };
-  const { code, signal, error } = runCommandSync(command, onOutput);
+  const { code, signal, error, isKept } = runCommandSync(command, onOutput);
   for (const decoder of decoders) print(LOG_LEVEL, decoder.end(), true);
   /** @type {string[]} */
   const notes = [];
@@ -208,6 +213,7 @@ exports.runScript = (script) => {
   let warning;
   if (reports.isTooLarge) addMessage("bash: the exported variables are too large and were not saved");
   else if (error === undefined && code !== null) warning = saveState(reports, code, temporary);
-  if (reports.last?.processes.length) notes.push(backgroundWarning(reports.last.processes));
+  const endsProcesses = !isKept && !options?.keep_processes;
+  if (endsProcesses && reports.last?.processes.length) notes.push(backgroundWarning(reports.last.processes, isStateKept));
   return { code, signal, error, warning: isStateKept ? warning : undefined, notes };
 };

@@ -296,6 +296,9 @@ internal.UNTIDY = 9;
 internal.PROGRAM = 10;
 internal.TIMEOUT_MS = 11;
 
+// Whether the session has kept processes.
+internal.KEPT_PROCESSES = 14;
+
 // Functions that put aside what a run has open, since it pauses. Each gives the function that brings it back.
 internal.pauseHooks = p.list();
 

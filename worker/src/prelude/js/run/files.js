@@ -24,6 +24,10 @@ internal.writtenFiles = () => requireBuiltin("internal:workspace/written").take(
 /** @param {string} script */
 internal.runShellScript = (script) => JSONStringify(requireBuiltin("internal:commands/shell").runScript(script));
 
+internal.refreshFiles = () => requireBuiltin("internal:commands/sharing").refresh();
+
+internal.publishFiles = () => requireBuiltin("internal:commands/sharing").publish();
+
 internal.tidyFiles = () => {
   requireBuiltin("internal:workspace").tidy();
   shared[UNTIDY] = 0;

@@ -93,10 +93,13 @@ impl Program<'_> {
             .boxed()
             .await?
         {
-            AttemptOutcome::Committed(position) => Ok(ExecutionEnd {
-                position: Some(position),
-                ..outcome::with_commit_hint(reply, true).into()
-            }),
+            AttemptOutcome::Committed(position) => {
+                record.context.commands.committed().await;
+                Ok(ExecutionEnd {
+                    position: Some(position),
+                    ..outcome::with_commit_hint(reply, true).into()
+                })
+            }
             AttemptOutcome::Replayed(_) => Err(UNEXPECTED_REPLAY.into()),
         }
     }

@@ -1,0 +1,162 @@
+//! Ends a kept sandbox when its session, its node or a limit requires that.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use commands::checkout::CheckoutKey;
+use commands::{Exit, LimitExceeded};
+use common::caller::Owner;
+use stored_data::quotas::QuotaError;
+
+use super::{Kept, locked};
+use crate::run::commands::Commands;
+
+const CHECK_PERIOD: Duration = Duration::from_millis(200);
+
+/// Why a sandbox has ended. The text follows "because".
+#[derive(Clone, Debug, thiserror::Error)]
+pub(in crate::run::commands) enum EndCause {
+    #[error(
+        "processes do not survive a fork, an export, a reset, a restart or a move to another node"
+    )]
+    Unknown,
+    #[error("a command was killed, timed out or could not be committed")]
+    Uncommitted,
+    #[error("this command has another `allow_net`, owner or mounts than the one that started them")]
+    OtherAccess,
+    #[error(
+        "the session had no run or forwarded traffic for {secs} s (`background-secs` of [commands])"
+    )]
+    Idle { secs: u64 },
+    #[error(
+        "the node keeps processes for at most {max} sessions (`background-sessions` of [commands])"
+    )]
+    Evicted { max: usize },
+    #[error("they count as one command, and {0}")]
+    Limit(LimitExceeded),
+    #[error("of a quota: {0}")]
+    Quota(QuotaError),
+    #[error("their files could not be stored: {0}")]
+    Files(String),
+    #[error("the session was reset, or moved to another node")]
+    SessionChanged,
+    #[error("their node was drained or stopped, or lost contact with its cluster")]
+    NodeLeft,
+}
+
+impl Kept {
+    /// Kills the processes. The first cause counts.
+    pub(in crate::run::commands) fn end(&self, cause: EndCause) {
+        if !self.sandbox.is_ending() {
+            self.end_cause.get_or_init(|| cause);
+        }
+        self.sandbox.kill();
+    }
+
+    /// Waits until all processes are dead, and returns why.
+    pub(in crate::run::commands) async fn ended(&self) -> EndCause {
+        match self.sandbox.wait().await.exit {
+            Exit::Limit(limit) => EndCause::Limit(limit),
+            _ => self.end_cause.get().cloned().unwrap_or(EndCause::Unknown),
+        }
+    }
+
+    /// Charges and checks the sandbox until it ends, and then deletes its checkout.
+    pub(super) async fn watch(self: Arc<Self>, node: Weak<Commands>) {
+        let cause = loop {
+            if let Ok(cause) = tokio::time::timeout(CHECK_PERIOD, self.ended()).await {
+                break cause;
+            }
+            let cause = match node.upgrade() {
+                Some(node) => self.check(&node).await,
+                None => Some(EndCause::NodeLeft),
+            };
+            if let Some(cause) = cause {
+                self.end(cause);
+            }
+        };
+        self.meter.report_cpu_time(self.sandbox.cpu_time());
+        tracing::debug!(session = %self.session, %cause, "a kept sandbox has ended");
+        // A write through a mapping leaves no trace, so the checkout cannot be reverted.
+        self.files.lock().await.take();
+        if let Some(node) = node.upgrade() {
+            node.kept.remove(&self, cause);
+        }
+    }
+
+    async fn check(&self, node: &Commands) -> Option<EndCause> {
+        self.meter.report_cpu_time(self.sandbox.cpu_time());
+        if let Err(error) = self.meter.check_cpu_quota() {
+            return Some(EndCause::Quota(error));
+        }
+        let cluster = node.cluster.as_ref()?;
+        let state = cluster.state();
+        if let (Ok(record), CheckoutKey::Session { fence, .. }) =
+            (state.session(&self.session.0).await, self.key)
+            && record.is_none_or(|record| record.fence != fence)
+        {
+            return Some(EndCause::SessionChanged);
+        }
+        // Another node may have taken the session over. A single node only finds its lease late when it is overloaded.
+        if !cluster.holds_lease() && state.known_nodes().len() > 1 {
+            return Some(EndCause::NodeLeft);
+        }
+        // A drain waits for a running command.
+        let _idle = self.files.try_lock().ok()?;
+        if state
+            .known_node(cluster.node()?)
+            .is_some_and(|record| record.draining)
+        {
+            return Some(EndCause::NodeLeft);
+        }
+        let idle_max = node.config().background_idle;
+        let secs = idle_max.as_secs();
+        (locked(&self.last_used).elapsed() > idle_max).then_some(EndCause::Idle { secs })
+    }
+}
+
+impl Commands {
+    /// Enforces `background-sessions` after `newest` was committed. The owner with the most loses the least recently
+    /// used. Sandboxes whose first command is still running do not count, because run slots bound them.
+    pub(super) fn evict_kept(&self, newest: &Arc<Kept>) {
+        let max = self.config().background_sessions;
+        let mut all = self.kept.all();
+        all.retain(|kept| !kept.sandbox.is_ending() && !locked(&kept.processes).is_empty());
+        while all.len() > max {
+            let mut counts = HashMap::<Owner, usize>::new();
+            for kept in &all {
+                *counts.entry(kept.access.owner.clone()).or_default() += 1;
+            }
+            let rank = |kept: &Arc<Kept>| {
+                let is_free = kept.files.try_lock().is_ok();
+                let unused = locked(&kept.last_used).elapsed();
+                (
+                    !Arc::ptr_eq(kept, newest),
+                    counts[&kept.access.owner],
+                    is_free,
+                    unused,
+                )
+            };
+            let Some(position) = (0..all.len()).max_by_key(|position| rank(&all[*position])) else {
+                return;
+            };
+            all.swap_remove(position).end(EndCause::Evicted { max });
+        }
+    }
+
+    /// Ends the sandboxes whose keys match, and waits until their processes are dead.
+    pub(in crate::run::commands) async fn end_kept(
+        &self,
+        matches: impl Fn(CheckoutKey) -> bool,
+        cause: EndCause,
+    ) {
+        for kept in self.kept.all().iter().filter(|kept| matches(kept.key)) {
+            kept.end(cause.clone());
+            kept.ended().await;
+            if let Ok(mut files) = kept.files.try_lock() {
+                files.take();
+            }
+        }
+    }
+}

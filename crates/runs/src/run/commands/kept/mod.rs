@@ -1,0 +1,174 @@
+//! The kept sandboxes of this node: those of the sessions whose commands have left processes behind.
+//!
+//! * `lifetime`: why and when a sandbox ends; `ports`: connections to its servers.
+//! * `joining`: a `bash` run in a sandbox; `sharing`: the files of every other run in its session.
+
+mod joining;
+mod lifetime;
+mod ports;
+mod sharing;
+
+use std::collections::HashMap;
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Instant;
+
+use commands::checkout::{CheckoutKey, LiveCheckout};
+use commands::{BeforeConnect, CommandSpec, ExtraMount, KeptSandbox, ProcessInfo};
+use common::caller::Owner;
+use common::config::ProjectAccess;
+use lru::LruCache;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sessions::SessionId;
+use stored_data::quotas::MeteredRun;
+use utoipa::ToSchema;
+
+pub(super) use self::joining::Hold;
+pub(super) use self::lifetime::EndCause;
+pub use self::ports::{PortConnection, PortError};
+pub(super) use self::sharing::Publication;
+
+/// Maximum processes in a reply.
+const LISTED_MAX: usize = 50;
+/// Maximum sessions for which the node remembers why their sandbox ended.
+const CAUSES_MAX: NonZeroUsize = NonZeroUsize::new(4096).expect("not zero");
+
+/// A process that continues between the commands of a session.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ToSchema)]
+pub struct KeptProcess {
+    /// Its id, which later commands can pass to `kill`.
+    pub pid: u32,
+    /// Its name.
+    pub name: String,
+    /// The TCP ports on which it listens.
+    pub ports: Vec<u16>,
+}
+
+/// All kept sandboxes of a node.
+pub(super) struct KeptSandboxes(Mutex<Registry>);
+
+struct Registry {
+    by_session: HashMap<SessionId, Arc<Kept>>,
+    causes: LruCache<SessionId, EndCause>,
+}
+
+/// One session's sandbox.
+pub(super) struct Kept {
+    session: SessionId,
+    key: CheckoutKey,
+    access: SandboxAccess,
+    /// The projects that its processes can read.
+    projects: ProjectAccess,
+    sandbox: KeptSandbox,
+    /// Locked by a command until its commit, and briefly by other runs. Empty once it cannot be trusted.
+    files: Arc<tokio::sync::Mutex<Option<LiveCheckout>>>,
+    /// Charges the processes to their owner, during commands and between them.
+    meter: Arc<MeteredRun>,
+    /// Records the side effects of the current command, if there is one.
+    before_connect: Arc<Mutex<Option<BeforeConnect>>>,
+    last_used: Mutex<Instant>,
+    /// The processes as of the last run.
+    processes: Mutex<Vec<KeptProcess>>,
+    end_cause: OnceLock<EndCause>,
+}
+
+/// What is fixed when a sandbox starts. A run joins only a sandbox that it would have started alike.
+#[derive(PartialEq, Eq)]
+struct SandboxAccess {
+    owner: Owner,
+    host_lists: Vec<Vec<String>>,
+    mounts: Vec<ExtraMount>,
+    hidden_directories: Vec<String>,
+    workspace_links: Vec<String>,
+    project_name: Option<String>,
+    persistent_root: Option<PathBuf>,
+}
+
+impl SandboxAccess {
+    fn of(owner: &Owner, spec: &CommandSpec) -> Self {
+        let mut mounts = spec.extra_mounts.clone();
+        // Some come from the listing of a directory.
+        mounts.sort_by(|left, right| left.guest.cmp(&right.guest));
+        Self {
+            owner: owner.clone(),
+            host_lists: spec.host_lists.clone(),
+            mounts,
+            hidden_directories: spec.hidden_directories.clone(),
+            workspace_links: spec.workspace_links.clone(),
+            project_name: spec.project_name.clone(),
+            persistent_root: spec.persistent_root.clone(),
+        }
+    }
+}
+
+impl Default for KeptSandboxes {
+    fn default() -> Self {
+        Self(Mutex::new(Registry {
+            by_session: HashMap::new(),
+            causes: LruCache::new(CAUSES_MAX),
+        }))
+    }
+}
+
+impl KeptSandboxes {
+    /// The session's sandbox, which may be ending.
+    pub fn get(&self, session: &SessionId) -> Option<Arc<Kept>> {
+        locked(&self.0).by_session.get(session).cloned()
+    }
+
+    pub fn all(&self) -> Vec<Arc<Kept>> {
+        locked(&self.0).by_session.values().cloned().collect()
+    }
+
+    fn insert(&self, kept: &Arc<Kept>) {
+        let mut registry = locked(&self.0);
+        registry.causes.pop(&kept.session);
+        if let Some(earlier) = registry.by_session.insert(kept.session, Arc::clone(kept)) {
+            earlier.end(EndCause::Unknown);
+        }
+    }
+
+    /// Removes a sandbox that has ended, unless another has replaced it.
+    fn remove(&self, kept: &Arc<Kept>, cause: EndCause) {
+        let mut registry = locked(&self.0);
+        let current = registry.by_session.get(&kept.session);
+        if current.is_some_and(|current| Arc::ptr_eq(current, kept)) {
+            registry.by_session.remove(&kept.session);
+            registry.causes.put(kept.session, cause);
+        }
+    }
+
+    /// Why the session's last sandbox on this node has ended.
+    fn cause(&self, session: &SessionId) -> EndCause {
+        let cause = locked(&self.0).causes.peek(session).cloned();
+        cause.unwrap_or(EndCause::Unknown)
+    }
+}
+
+impl Kept {
+    fn touch(&self) {
+        *locked(&self.last_used) = Instant::now();
+    }
+
+    /// Lists the processes, and remembers them.
+    async fn list(&self) -> Vec<KeptProcess> {
+        let processes = listed(self.sandbox.processes().await);
+        locked(&self.processes).clone_from(&processes);
+        processes
+    }
+}
+
+/// Those that listen are the last to be left out.
+fn listed(mut processes: Vec<ProcessInfo>) -> Vec<KeptProcess> {
+    processes.sort_by_key(|process| process.ports.is_empty());
+    processes.truncate(LISTED_MAX);
+    processes.sort_by_key(|process| process.pid);
+    let convert = |ProcessInfo { pid, name, ports }| KeptProcess { pid, name, ports };
+    processes.into_iter().map(convert).collect()
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -16,6 +16,7 @@ pub const PAGES: &[ManualPage] = pages![
     "agents",
     "api",
     "approvals",
+    "background",
     "backup",
     "cli",
     "client-tools",

@@ -58,6 +58,7 @@ impl ScriptArgs {
             cwd: self.cwd.clone(),
             separate_output: self.separate_output,
             keep_processes: self.keep_processes,
+            agent_id: None,
         })
     }
 }

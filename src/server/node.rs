@@ -97,6 +97,9 @@ impl Node {
             let runs = services.executions.runs();
             let enabled = runs.enable_commands(sandbox, checkouts);
             enabled.context("can't prepare the directory for checkouts")?;
+            if let Some(commands) = runs.commands() {
+                commands.end_processes_with_agents(agents::has_finished);
+            }
         } else if checkouts.exists() {
             // They hold users' files, which an erasure on this node would not find.
             let deleted = spawn_blocking(move || delete_leftovers(&checkouts)).await?;

@@ -83,6 +83,7 @@ use self::follow::DeltaChannels;
 pub use self::forks::AgentForks;
 pub use self::git::{ConflictHandling, RefreshedWorkspace};
 use self::notify::LocalEvents;
+pub use self::record::has_finished;
 use self::running_call::RunningCall;
 pub use self::types::*;
 use crate::projects::Projects;

@@ -15,7 +15,7 @@ use stored_data::internal_error::RecordKey;
 use super::events::StoredEvent;
 use super::running_call::RunningCall;
 use super::transcript::Spending;
-use super::{Agent, AgentStatus, AgentWait, AgentWarning, Budget, Error, ForkOrigin};
+use super::{Agent, AgentStatus, AgentWait, AgentWarning, Budget, Error, ForkOrigin, WaitReason};
 use crate::projects::ExcludedPaths;
 
 /// Maximum length of a text in the summary. Even with every byte escaped, the summary fits its record.
@@ -149,6 +149,18 @@ pub(super) fn decode<T: DeserializeOwned>(
         tracing::error!(%error, "cannot decode a record of an agent");
         error.into()
     })
+}
+
+/// Whether an agent has stopped for any reason but a question, for whose answer a person may need its servers.
+pub fn has_finished(record: &AgentRecord) -> bool {
+    match record.state() {
+        AgentState::Running | AgentState::Suspended => false,
+        AgentState::Idle => !matches!(
+            decode(&record.id, "summary", &record.summary),
+            Ok(Summary { stop: Some(Stop::Wait(wait)), .. }) if wait.reason == WaitReason::Question
+        ),
+        _ => true,
+    }
 }
 
 /// The name of the workspace in its owner's namespace.

@@ -6,6 +6,7 @@
 //! | `bash` | a run with an idempotency key | the key finds the result, or the model learns that the command was interrupted |
 //! | `run_js`, `run_python` | a task | the task continues by itself |
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use base::names::Name;
@@ -55,9 +56,8 @@ fn is_tool_error(tool: &str, code: ErrorCode) -> bool {
         // The other tools work in an engine or on a node without commands or Python.
         ErrorCode::EngineUnavailable => matches!(tool, "bash" | "run_python"),
         ErrorCode::CommandsOff => tool == "bash",
-        ErrorCode::PythonOff | ErrorCode::PythonUnavailable | ErrorCode::OlderMember => {
-            tool == "run_python"
-        }
+        ErrorCode::PythonOff | ErrorCode::PythonUnavailable => tool == "run_python",
+        ErrorCode::OlderMember => matches!(tool, "bash" | "run_python"),
         _ => matches!(code.http_status(), 400 | 403 | 413),
     }
 }
@@ -86,6 +86,9 @@ impl LoopHost {
             Ok(ToolAction::File(call)) => Box::pin(self.run_file_tool(call, &key)).await,
             Ok(ToolAction::Run(request)) => {
                 let mut request = self.in_workspace(*request);
+                if let Some(script) = &mut request.script {
+                    Arc::make_mut(script).agent_id = Some(self.record.id.clone());
+                }
                 decode::<AgentSettings>(&self.record.id, "settings", &self.record.settings)?
                     .apply_run_options(&mut request);
                 let reply = match &call.name[..] {

@@ -268,6 +268,7 @@ impl ExecutionRequestBody {
             cwd: self.cwd,
             separate_output: self.separate_output.unwrap_or_default(),
             keep_processes: self.keep_processes.unwrap_or_default(),
+            agent_id: None,
         };
         Ok(ExecutionRequest {
             files: has_files.then(|| Arc::new(files)),

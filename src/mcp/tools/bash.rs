@@ -81,6 +81,7 @@ pub(super) async fn call(
         cwd: arguments.text("cwd")?,
         separate_output: arguments.flag("separate_output")?,
         keep_processes: arguments.flag("keep_processes")?,
+        agent_id: None,
     };
     arguments.finish()?;
     let caller = &arguments.caller;

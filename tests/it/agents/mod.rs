@@ -12,6 +12,7 @@ mod history_limit;
 mod inputs;
 mod maintenance;
 mod model_failures;
+mod processes;
 mod projects;
 mod run_options;
 mod workspaces;

@@ -3,6 +3,7 @@
 mod checkouts;
 mod databases;
 mod failures;
+mod kept;
 mod options;
 mod output;
 mod packs;

@@ -6,7 +6,9 @@ use common::error_code::ErrorCode;
 use common::hint::Reader;
 use common::util::shorten::head_and_tail;
 use runs::files::quoted_path;
-use runs::run::{ExecutionError, Status, StoredReply, discarded_warning, with_commit_hint};
+use runs::run::{
+    ExecutionError, KeptProcess, Status, StoredReply, discarded_warning, with_commit_hint,
+};
 use runs::workspace::{FileContents, Picture, RunAttachments};
 use serde::{Deserialize, Serialize};
 use tasks::{Task, TaskStatus};
@@ -137,6 +139,9 @@ impl ReplyText {
         if let Some(files) = reply.delivered.as_deref().and_then(written_list) {
             text.result_is_cut |= text.add_bounded("Changed files:\n", &files, LIST_BYTES_MAX);
         }
+        if let Some(processes) = process_list(reply) {
+            text.add_bounded("", &processes, LIST_BYTES_MAX);
+        }
         if let Some(error) = reply.error.as_ref().filter(|error| error.hint.is_some()) {
             text.notes
                 .extend(limit_advice(error.code).map(str::to_owned));
@@ -250,6 +255,7 @@ pub(crate) fn unlabelled_text(reply: &StoredReply) -> String {
             && model_images(reply).next().is_none() => {}
         _ => parts.extend(result(reply).map(Cow::into_owned)),
     }
+    parts.extend(process_list(reply));
     parts.extend(warnings(reply));
     parts.retain(|part| !part.is_empty());
     strip_escapes(&parts.join("\n")).into_owned()
@@ -333,6 +339,27 @@ fn written_list(attachments: &RunAttachments) -> Option<String> {
         .chain((written.omitted > 0).then(|| format!("and {} more", written.omitted)))
         .collect();
     (!lines.is_empty()).then(|| lines.join("\n"))
+}
+
+/// Names the first few processes that continue after a command, starting with those that listen.
+fn process_list(reply: &StoredReply) -> Option<String> {
+    const NAMED_MAX: usize = 8;
+    let mut processes: Vec<_> = reply.delivered.as_deref()?.processes.iter().collect();
+    processes.sort_by_key(|process| process.ports.is_empty());
+    let describe = |process: &&KeptProcess| {
+        let ports = process.ports.iter().map(|port| format!(", port {port}"));
+        format!(
+            "{} (pid {}{})",
+            process.name,
+            process.pid,
+            ports.collect::<String>()
+        )
+    };
+    let mut named: Vec<_> = processes.iter().take(NAMED_MAX).map(describe).collect();
+    if processes.len() > NAMED_MAX {
+        named.push("and more".to_owned());
+    }
+    (!named.is_empty()).then(|| format!("Background processes: {}", named.join(", ")))
 }
 
 fn warnings(reply: &StoredReply) -> Vec<String> {

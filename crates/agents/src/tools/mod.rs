@@ -16,6 +16,7 @@ mod specs;
 mod write;
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use common::caller::Caller;
 pub use context::ToolError;
@@ -23,7 +24,7 @@ pub(crate) use context::{PlannedWrite, ToolContext, ToolPlan, describe_failure};
 pub(crate) use instructions::INSTRUCTION_FILES;
 pub use output::result;
 pub(crate) use output::{ToolOutput, cut};
-use runs::run::ExecutionRequest;
+use runs::run::{ExecutionRequest, ScriptOptions};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
@@ -105,6 +106,7 @@ struct CodeInput {
 struct BashInput {
     command: String,
     timeout_ms: Option<u64>,
+    keep_processes: Option<bool>,
     /// Models add this out of habit, and expect no effect.
     #[serde(rename = "description")]
     _description: Option<IgnoredAny>,
@@ -142,9 +144,17 @@ pub fn action(caller: &Caller, name: &str, input: &Value) -> Result<ToolAction, 
             let BashInput {
                 command,
                 timeout_ms,
+                keep_processes,
                 ..
             } = parse(input)?;
-            source(command, Language::Bash, timeout_ms)
+            let mut action = source(command, Language::Bash, timeout_ms);
+            if let (ToolAction::Run(request), Some(true)) = (&mut action, keep_processes) {
+                request.script = Some(Arc::new(ScriptOptions {
+                    keep_processes: true,
+                    ..ScriptOptions::default()
+                }));
+            }
+            action
         }
         _ => return Err(format!("There is no tool named {name:?}.")),
     })

@@ -94,13 +94,21 @@ pub fn specs(config: &RunConfig, commands: Option<&CommandsConfig>) -> Vec<ToolS
         ));
     }
     if let Some(commands) = commands {
+        let mut properties = json!({"command": text("The script."), "timeout_ms": timeout_ms()});
+        if commands.background_sessions > 0 {
+            properties["keep_processes"] = json!({
+                "type": "boolean",
+                "description": "Keep the processes that the script starts with &, such as a server, for later calls. \
+                    Their output goes to /var/log/background.log. They end when you finish, or when a call times out.",
+            });
+        }
         specs.push(spec(
             "bash",
             &format!("Runs a bash script in the workspace, and returns its output and exit code. Files, the current directory \
-             and exported variables persist between calls, but background processes do not. There is no terminal or \
+             and exported variables persist between calls, but by default background processes do not. There is no terminal or \
              standard input. A command that exceeds its time limit, by default {} s, returns its output so far and \
              changes no files. {}", commands.timeout.as_secs(), commands.describe_mounts()),
-            json!({"command": text("The script."), "timeout_ms": timeout_ms()}),
+            properties,
             &["command"],
         ));
     }

@@ -307,6 +307,7 @@ impl CallerError for Error {
             Self::AllowNet(_) => Some("allow_net"),
             Self::JournalNotStored { .. } => Some("replies_of"),
             Self::Session(error) => error.field(),
+            Self::Commands(error) => error.field(),
             _ => None,
         }
     }

@@ -15,7 +15,7 @@ use sessions::SessionId;
 
 use super::journal::JournalPosition;
 use super::kept::{Hold, KeptProcess, Publication};
-use super::options::ScriptRun;
+use super::options::{ScriptOptions, ScriptRun};
 use super::packs::with_packs;
 use super::process::Process;
 use super::protocol::{
@@ -71,6 +71,12 @@ impl LiveState {
             script,
             ..Self::default()
         }
+    }
+
+    /// The options of a script that has asked for `keep_processes`.
+    pub fn keeping_options(&self) -> Option<&ScriptOptions> {
+        let options = &*self.script.as_ref()?.options;
+        options.keep_processes.then_some(options)
     }
 }
 
@@ -450,11 +456,7 @@ impl LiveCommands {
         let spec = self.with_run(spec, calls, log_entry);
         let failure =
             |error: SpawnError| CommandFailure::new(error.errno_name().unwrap_or("EIO"), &error);
-        let keeps = self
-            .state()
-            .script
-            .as_ref()
-            .is_some_and(|script| script.options.keep_processes);
+        let keeps = self.state().keeping_options().is_some();
         if let Some(session) = self
             .session
             .filter(|_| keeps && reserved.purpose == Purpose::Script)

@@ -3,11 +3,12 @@
 use std::io;
 use std::path::{Component, Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use base::erased::{self, spawn_blocking};
 use cluster::node::Cluster;
+use cluster::proto::AgentRecord;
 use commands::checkout::{Checkout, CheckoutKey, CheckoutSettings, Checkouts};
 use commands::{ExtraMount, Sandbox};
 use common::config::{CommandsConfig, ProjectAccess, WorkspaceConfig};
@@ -43,6 +44,7 @@ pub struct Commands {
     pub(super) workspaces: Workspaces,
     pub(super) workspace_config: WorkspaceConfig,
     pub(super) kept: KeptSandboxes,
+    pub(super) has_agent_finished: OnceLock<fn(&AgentRecord) -> bool>,
     pub(super) quotas: Quotas,
     pub(super) cluster: Option<Cluster>,
     /// The host directory of the `projects` mount.
@@ -71,6 +73,7 @@ impl Runs {
             workspaces: inner.workspaces.clone(),
             workspace_config: inner.config.workspace.clone(),
             kept: KeptSandboxes::default(),
+            has_agent_finished: OnceLock::new(),
             quotas: inner.quotas.clone(),
             cluster: inner.cluster.clone(),
             projects: projects.map(|mount| mount.directory.clone()),

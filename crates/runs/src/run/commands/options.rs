@@ -29,6 +29,9 @@ pub struct ScriptOptions {
     /// Whether the processes that the script leaves behind continue.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keep_processes: bool,
+    /// With `keep_processes`, the agent whose end also ends the processes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub agent_id: Option<String>,
 }
 
 /// The options of a `bash` run are invalid.
@@ -109,6 +112,7 @@ impl ScriptOptions {
             cwd: self.cwd.clone(),
             separate_output: self.separate_output,
             keep_processes: self.keep_processes,
+            agent_id: None,
         }
     }
 

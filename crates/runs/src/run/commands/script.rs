@@ -176,7 +176,8 @@ impl ScriptOutcome {
         serde_json::from_str(json.unwrap_or_default()).map_err(|_| CommandsError::OldEngine)
     }
 
-    pub fn into_reply(self) -> StoredReply {
+    /// `run_warnings` are those that the worker has raised beside the script's, such as the loss of kept processes.
+    pub fn into_reply(self, run_warnings: &[String]) -> StoredReply {
         let exit_code = self.code.or(self
             .signal
             .map(|signal| signal.saturating_add(SIGNAL_EXIT_CODE_BASE)));
@@ -218,9 +219,10 @@ impl ScriptOutcome {
         StoredReply {
             exit_code,
             error,
-            warnings: self
-                .warning
+            warnings: run_warnings
                 .iter()
+                .take(NOTES_MAX)
+                .chain(&self.warning)
                 .chain(self.notes.iter().take(NOTES_MAX))
                 .map(|warning| shorten::first_bytes(warning, MESSAGE_BYTES_MAX).to_owned())
                 .collect(),

@@ -25,7 +25,10 @@ const WARNINGS_MAX: usize = 64;
 pub(super) fn reply(outcome: Outcome, limits: &Limits, config: &RunConfig) -> StoredReply {
     match outcome {
         Outcome::Done(done) if limits.script_timeout_ms_max.is_some() => ScriptOutcome::of(&done)
-            .map_or_else(|error| not_run(&error.into()), ScriptOutcome::into_reply),
+            .map_or_else(
+                |error| not_run(&error.into()),
+                |outcome| outcome.into_reply(&done.warnings),
+            ),
         Outcome::TimedOut(_) if let Some(max_ms) = limits.script_timeout_ms_max => {
             script::timed_out(limits, max_ms)
         }

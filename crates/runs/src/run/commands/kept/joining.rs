@@ -210,6 +210,7 @@ impl LiveCommands {
             meter,
             before_connect,
             last_used: Mutex::new(Instant::now()),
+            agent_id: Mutex::default(),
             processes: Mutex::default(),
             end_cause: OnceLock::new(),
         });
@@ -304,6 +305,9 @@ impl LiveCommands {
         let mut state = self.state();
         state.warnings.add_omitted_files(&changes);
         state.processes.clone_from(&processes);
+        if let Some(options) = state.keeping_options() {
+            locked(&kept.agent_id).clone_from(&options.agent_id);
+        }
         Ok(CommandEnd::with_files(
             changes.tree,
             hold.token(),

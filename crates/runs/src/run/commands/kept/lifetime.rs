@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use cluster::proto::AgentRecord;
 use commands::checkout::CheckoutKey;
 use commands::{Exit, LimitExceeded};
 use common::caller::Owner;
@@ -13,6 +14,8 @@ use super::{Kept, locked};
 use crate::run::commands::Commands;
 
 const CHECK_PERIOD: Duration = Duration::from_millis(200);
+/// For how many checks an agent must have finished. This node's state may not show yet that it has continued.
+const FINISHED_CHECKS_MIN: u32 = 4;
 
 /// Why a sandbox has ended. The text follows "because".
 #[derive(Clone, Debug, thiserror::Error)]
@@ -43,6 +46,8 @@ pub(in crate::run::commands) enum EndCause {
     SessionChanged,
     #[error("their node was drained or stopped, or lost contact with its cluster")]
     NodeLeft,
+    #[error("their agent had finished")]
+    AgentFinished,
 }
 
 impl Kept {
@@ -64,6 +69,7 @@ impl Kept {
 
     /// Charges and checks the sandbox until it ends, and then deletes its checkout.
     pub(super) async fn watch(self: Arc<Self>, node: Weak<Commands>) {
+        let mut finished_checks = 0;
         let cause = loop {
             if let Ok(cause) = tokio::time::timeout(CHECK_PERIOD, self.ended()).await {
                 break cause;
@@ -72,8 +78,12 @@ impl Kept {
                 Some(node) => self.check(&node).await,
                 None => Some(EndCause::NodeLeft),
             };
-            if let Some(cause) = cause {
-                self.end(cause);
+            match cause {
+                Some(EndCause::AgentFinished) if finished_checks < FINISHED_CHECKS_MIN => {
+                    finished_checks += 1
+                }
+                Some(cause) => self.end(cause),
+                None => finished_checks = 0,
             }
         };
         self.meter.report_cpu_time(self.sandbox.cpu_time());
@@ -103,12 +113,19 @@ impl Kept {
             return Some(EndCause::NodeLeft);
         }
         // A drain waits for a running command.
-        let _idle = self.files.try_lock().ok()?;
+        drop(self.files.try_lock().ok()?);
         if state
             .known_node(cluster.node()?)
             .is_some_and(|record| record.draining)
         {
             return Some(EndCause::NodeLeft);
+        }
+        let agent_id = locked(&self.agent_id).clone();
+        if let (Some(id), Some(has_finished)) = (agent_id, node.has_agent_finished.get())
+            && let Ok(record) = state.agent(&id).await
+            && record.is_none_or(|record| has_finished(&record))
+        {
+            return Some(EndCause::AgentFinished);
         }
         let idle_max = node.config().background_idle;
         let secs = idle_max.as_secs();
@@ -117,6 +134,11 @@ impl Kept {
 }
 
 impl Commands {
+    /// Ends the processes of an agent once `has_finished` holds for its record.
+    pub fn end_processes_with_agents(&self, has_finished: fn(&AgentRecord) -> bool) {
+        self.has_agent_finished.get_or_init(|| has_finished);
+    }
+
     /// Enforces `background-sessions` after `newest` was committed. The owner with the most loses the least recently
     /// used. Sandboxes whose first command is still running do not count, because run slots bound them.
     pub(super) fn evict_kept(&self, newest: &Arc<Kept>) {

@@ -69,6 +69,8 @@ pub(super) struct Kept {
     /// Records the side effects of the current command, if there is one.
     before_connect: Arc<Mutex<Option<BeforeConnect>>>,
     last_used: Mutex<Instant>,
+    /// The agent that last asked for `keep_processes`, unless someone else has asked since.
+    agent_id: Mutex<Option<String>>,
     /// The processes as of the last run.
     processes: Mutex<Vec<KeptProcess>>,
     end_cause: OnceLock<EndCause>,

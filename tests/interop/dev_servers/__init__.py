@@ -1,0 +1,1 @@
+"""Tests development servers and databases as kept processes."""

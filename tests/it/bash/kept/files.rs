@@ -1,0 +1,267 @@
+//! What processes, commits and other runs see of each other's files.
+
+use std::os::unix::fs::PermissionsExt;
+
+use serde_json::json;
+
+use super::{GET, SERVER, ShellNode, Sleeper, loss};
+use crate::bash::bash;
+use crate::support::{can_run_commands, wait_until};
+
+/// Runs each line that is written to the pipe `in` as Python, and answers on the pipe `out`.
+const PYTHON_SERVER: &str = "mkfifo in out; python3 -c '
+import mmap, os, socket, sqlite3
+while True:
+    exec(open(\"in\").read())
+    open(\"out\", \"w\").close()' &";
+
+fn python(code: &str) -> String {
+    format!("echo '{code}' >in; cat out")
+}
+
+async fn download(shell: &ShellNode, session: &str, path: &str) -> String {
+    let response = shell
+        .node
+        .get(&format!("/api/sessions/{session}/files/{path}"))
+        .await;
+    response.text().await.expect("a body")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_through_a_mapping_are_committed() {
+    if !can_run_commands() {
+        return;
+    }
+    let shell = ShellNode::start("").await;
+    shell
+        .keep("s", &format!("printf 00000 >m; {PYTHON_SERVER}"))
+        .await;
+    shell
+        .output("s", &python("m = mmap.mmap(os.open(\"m\", os.O_RDWR), 5)"))
+        .await;
+    for (index, expected) in ["10000", "11000", "11100"].into_iter().enumerate() {
+        // The pause lets the file's times become older than the last scan.
+        shell.output("s", "sleep 0.02").await;
+        shell
+            .output("s", &python(&format!("m[{index}] = 49")))
+            .await;
+        assert_eq!(download(&shell, "s", "m").await, expected);
+    }
+    shell.output("s", &python("m[3] = 49; m.close()")).await;
+    assert_eq!(download(&shell, "s", "m").await, "11110");
+
+    shell
+        .output(
+            "s",
+            &python("m = mmap.mmap(os.open(\"m\", os.O_RDWR), 5); m[4] = 50"),
+        )
+        .await;
+    shell.output("s", "sleep 0.02").await;
+    let last = format!("{}; kill -9 -1", python("m[4] = 51"));
+    shell.output("s", &last).await;
+    assert_eq!(download(&shell, "s", "m").await, "11113");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sockets_and_pipes_stay_until_the_processes_end() {
+    if !can_run_commands() {
+        return;
+    }
+    let shell = ShellNode::start("").await;
+    shell.keep("s", &format!("mkdir d; {PYTHON_SERVER}")).await;
+    let bind = python("s = socket.socket(socket.AF_UNIX); s.bind(\"d/socket\")");
+    assert!(shell.bash("s", &bind).await["warnings"].is_null());
+    assert_eq!(
+        shell
+            .js("s", "fs.writeFileSync('d/a', ''); fs.readdirSync('d')")
+            .await,
+        json!(["a"])
+    );
+    assert_eq!(
+        shell
+            .output("s", "test -S d/socket && test -p in && ls d")
+            .await,
+        "a\nsocket\n"
+    );
+    let last = shell.bash("s", "kill -9 -1").await;
+    assert!(
+        last["warnings"]
+            .to_string()
+            .contains("3 of the command's files"),
+        "{last}"
+    );
+    assert_eq!(
+        shell.output("s", "find . -mindepth 1 | sort").await,
+        "./d\n./d/a\n"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn other_runs_and_processes_see_each_others_files() {
+    if !can_run_commands() {
+        return;
+    }
+    let shell = ShellNode::start("").await;
+    let build = "(until [ -e go ]; do sleep 0.02; done; echo built >result) &";
+    shell
+        .keep("s", &format!("echo old >page; {SERVER} {build}"))
+        .await;
+    let inode = shell.output("s", "stat -c %i page").await;
+
+    // No command runs in between, so the process gets the file from the commit itself.
+    shell
+        .js(
+            "s",
+            "fs.writeFileSync('go', ''); fs.writeFileSync('page', 'new\\n')",
+        )
+        .await;
+    wait_until("the background build", async || {
+        shell
+            .js(
+                "s",
+                "fs.existsSync('result') && fs.readFileSync('result', 'utf8')",
+            )
+            .await
+            == "built\n"
+    })
+    .await;
+    let upload = reqwest::Client::new().put(shell.node.url("/api/sessions/s/files/up/load"));
+    assert!(
+        upload
+            .body("x".repeat(3 << 20))
+            .send()
+            .await
+            .expect("a response")
+            .status()
+            .is_success()
+    );
+    let seen = shell
+        .output(
+            "s",
+            &format!("{GET}; get page; get up/load | wc -c; stat -c %i page"),
+        )
+        .await;
+    assert_eq!(seen, format!("new\n3145728\n{inode}"));
+
+    // A run that is not committed changes nothing, loses nothing, and ends no process.
+    shell
+        .output("s", "(sleep 0.2; echo late >late; sleep 600) &")
+        .await;
+    wait_until("a run that has read the file and timed out", async || {
+        let code = "fs.writeFileSync('page', 'no'); console.log(fs.existsSync('late')); for (;;);";
+        let reply = shell
+            .exec(json!({"session": "s", "code": code, "timeout_ms": 500}))
+            .await;
+        assert_eq!(reply["status"], "timed_out");
+        reply["output"] == "true\n"
+    })
+    .await;
+    let reply = shell.bash("s", &format!("{GET}; get page")).await;
+    assert_eq!(
+        (&reply["output"], loss(&reply)),
+        (&json!("new\n"), None),
+        "{reply}"
+    );
+    assert_eq!(download(&shell, "s", "late").await, "late\n");
+
+    // A child process has a sandbox of its own, and its files arrive like the code's.
+    let child = "cp.execSync('echo child >page; cat /proc/net/tcp | wc -l').toString()";
+    assert_eq!(shell.js("s", child).await, "1\n");
+    assert_eq!(
+        shell.output("s", &format!("{GET}; get page")).await,
+        "child\n"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_run_wins_in_its_own_files_and_only_there() {
+    if !can_run_commands() {
+        return;
+    }
+    // The run and the process take turns through a mount, which both see at once.
+    let turns = tempfile::tempdir().expect("a directory");
+    std::fs::set_permissions(turns.path(), PermissionsExt::from_mode(0o777)).expect("set the mode");
+    let shell = ShellNode::start(&format!(
+        "mount = ['turns={}:rw']\n[commands]\nmounts = ['turns']",
+        turns.path().display()
+    ))
+    .await;
+    let setup = "mkdir kept gone replaced; echo 0 | tee both kept/other gone/a gone/b replaced/a >/dev/null";
+    let process = "until [ -e /mnt/turns/run ]; do sleep 0.02; done; rm -r gone replaced; mkdir new
+        echo process | tee both kept/other new/process replaced fresh; touch /mnt/turns/process; sleep 600";
+    shell.keep("s", &format!("{setup}; ({process}) &")).await;
+    let code = "fs.mkdirSync('new'); fs.chmodSync('kept', 0o750);
+        for (const name of ['both', 'gone/a', 'new/run', 'fresh', 'replaced/a']) fs.writeFileSync(name, 'run\\n');
+        fs.writeFileSync('/mnt/turns/run', '');
+        while (!fs.existsSync('/mnt/turns/process')) await new Promise((resolve) => setTimeout(resolve, 20));";
+    shell.js("s", code).await;
+
+    let listing = "grep -r . | sort; stat -c %a kept";
+    let expected = "both:run\nfresh:run\ngone/a:run\nkept/other:process\nnew/process:process\nnew/run:run\nreplaced/a:run\n750\n";
+    assert_eq!(shell.output("s", listing).await, expected);
+    shell
+        .post("/api/sessions", json!({"name": "fork", "from": "s"}))
+        .await;
+    assert_eq!(shell.output("fork", listing).await, expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_open_database_is_shared_with_commands_and_tasks() {
+    if !can_run_commands() {
+        return;
+    }
+    let shell = ShellNode::start("").await;
+    shell.keep("s", PYTHON_SERVER).await;
+    let open =
+        "db = sqlite3.connect(\"a.db\", isolation_level=None); db.execute(\"create table t(n)\")";
+    let insert = python("db.execute(\"insert into t values (1)\")");
+    shell
+        .output("s", &format!("{}; {insert}", python(open)))
+        .await;
+    let add = "var db = new (require('node:sqlite').DatabaseSync)('a.db'); db.exec('insert into t values (10)'); db.close()";
+    shell.js("s", add).await;
+    // This task takes a step, and so ends in another slice than it began.
+    let code = format!("await signal('never', {{timeout: 1}}).catch(() => {{}}); {add}");
+    for request in [json!({"session": "s", "code": code}), bash("s", &insert)] {
+        let task = shell.post("/api/tasks", request).await;
+        let id = task["task_id"].as_str().expect("an id");
+        let task = shell.get(&format!("/api/tasks/{id}?wait=60")).await;
+        assert_eq!(
+            (&task["status"], loss(&task["report"])),
+            (&json!("succeeded"), None),
+            "{task}"
+        );
+    }
+    let sum = python(
+        "open(\"sum\", \"w\").write(str(db.execute(\"select sum(n) from t\").fetchone()[0]))",
+    );
+    assert_eq!(shell.output("s", &format!("{sum}; cat sum")).await, "22\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_persistent_tmp_is_shared_and_a_stopped_process_stays_stopped() {
+    if !can_run_commands() {
+        return;
+    }
+    let shell = ShellNode::start("[commands]\npersist-tmp = true").await;
+    let sleeper = Sleeper::new();
+    let stop = "export P=$!; kill -STOP $P; until grep -q 'State:.T' /proc/$P/status; do :; done";
+    shell
+        .keep(
+            "s",
+            &format!("echo a >/tmp/a; {}; {stop}", sleeper.script()),
+        )
+        .await;
+    shell
+        .js(
+            "s",
+            "fs.writeFileSync('/home/user/b', fs.readFileSync('/tmp/a'))",
+        )
+        .await;
+    assert_eq!(
+        shell
+            .output("s", "cat ~/b; grep -c 'State:.T' /proc/$P/status")
+            .await,
+        "a\n1\n"
+    );
+}

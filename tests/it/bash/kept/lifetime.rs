@@ -160,6 +160,20 @@ async fn any_node_joins_them_until_a_drain_a_failover_or_an_erasure() {
         let joined = exec_with_retries(&fleet, index, &bash("s", "true")).await;
         assert_eq!(joined["processes"], started["processes"], "{joined}");
     }
+    // The end of a durable program changes the session's fence.
+    let program =
+        json!({"session": "s", "code": "await signal('never', {timeout: 1}).catch(() => {})"});
+    for request in [program, bash("s", "true")] {
+        let submitted = fleet.client.post(fleet.members[1].url("/api/tasks"));
+        let submitted = submitted.json(&request).send().await.expect("a response");
+        let task: serde_json::Value = submitted.json().await.expect("JSON");
+        let id = task["task_id"].as_str().expect("an id");
+        let (_, task) = fleet.get(2, &format!("/api/tasks/{id}?wait=60")).await;
+        assert_eq!(task["status"], "succeeded", "{task}");
+    }
+    let joined = exec_with_retries(&fleet, 2, &bash("s", "true")).await;
+    assert_eq!(joined["processes"], started["processes"], "{joined}");
+
     let drained = owner(&fleet, 0).await;
     let name = fleet.members[drained].name.clone();
     fleet.admin_ok(&["drain", &name]).await;
@@ -179,8 +193,6 @@ async fn any_node_joins_them_until_a_drain_a_failover_or_an_erasure() {
 
     fleet.start(killed).await;
     assert!(exec_with_retries(&fleet, survivor, &start).await["processes"].is_array());
-    fleet
-        .admin_ok(&["--timeout-secs", "240", "erase", "session", "s", "--yes"])
-        .await;
+    fleet.admin_ok(&["erase", "session", "s", "--yes"]).await;
     assert_eq!(sleeper.count(), 0);
 }

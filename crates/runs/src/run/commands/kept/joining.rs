@@ -172,7 +172,7 @@ impl LiveCommands {
             return Err(self.node.kept.cause(&session));
         };
         // A reset can lead back to a heap that knows the sandbox's last state.
-        if self.node.checkout_key(self.session).await != kept.key {
+        if self.node.tenure(&session).await.as_ref() != Some(&kept.tenure) {
             kept.end(EndCause::SessionChanged);
         }
         Hold::acquire(kept, tokens).await
@@ -186,6 +186,7 @@ impl LiveCommands {
         mut spec: CommandSpec,
         workspace: &Workspace,
     ) -> Result<RunningCommand, SpawnError> {
+        let tenure = self.node.tenure(&session).await;
         let files = LiveCheckout::new(checkout);
         let meter = Arc::new(self.node.quotas.meter(&self.owner));
         let before_connect = Arc::new(Mutex::new(spec.before_connect.take()));
@@ -199,6 +200,7 @@ impl LiveCommands {
         let kept = Arc::new(Kept {
             session,
             key,
+            tenure: tenure.unwrap_or_default(),
             access: SandboxAccess::of(&self.owner, &spec),
             projects: workspace.projects.clone(),
             sandbox: self

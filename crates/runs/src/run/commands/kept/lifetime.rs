@@ -4,10 +4,12 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use cluster::proto::AgentRecord;
+use base::names::Name;
+use cluster::proto::{AgentRecord, SessionRecord};
 use commands::checkout::CheckoutKey;
 use commands::{Exit, LimitExceeded};
 use common::caller::Owner;
+use sessions::SessionId;
 use stored_data::quotas::QuotaError;
 
 use super::{Kept, locked};
@@ -42,12 +44,33 @@ pub(in crate::run::commands) enum EndCause {
     Quota(QuotaError),
     #[error("their files could not be stored: {0}")]
     Files(String),
-    #[error("the session was reset, or moved to another node")]
+    #[error("the session was reset, or moved to another node or owner")]
     SessionChanged,
     #[error("their node was drained or stopped, or lost contact with its cluster")]
     NodeLeft,
     #[error("their agent had finished")]
     AgentFinished,
+}
+
+/// What must stay the same for a session to keep its processes. Its fence does not qualify, because the end of a
+/// durable program changes that too.
+#[derive(Default, PartialEq, Eq)]
+pub(super) struct Tenure {
+    owner: String,
+    node: u64,
+    incarnation: u64,
+    reset_ms: u64,
+}
+
+impl Tenure {
+    fn of(record: &SessionRecord) -> Self {
+        Self {
+            owner: Name::from_stored(&record.name).owner().to_owned(),
+            node: record.owner_node,
+            incarnation: record.owner_incarnation,
+            reset_ms: record.reset_ms,
+        }
+    }
 }
 
 impl Kept {
@@ -102,9 +125,8 @@ impl Kept {
         }
         let cluster = node.cluster.as_ref()?;
         let state = cluster.state();
-        if let (Ok(record), CheckoutKey::Session { fence, .. }) =
-            (state.session(&self.session.0).await, self.key)
-            && record.is_none_or(|record| record.fence != fence)
+        if let Ok(record) = state.session(&self.session.0).await
+            && record.is_none_or(|record| Tenure::of(&record) != self.tenure)
         {
             return Some(EndCause::SessionChanged);
         }
@@ -134,6 +156,12 @@ impl Kept {
 }
 
 impl Commands {
+    /// `None` if the session does not exist, or cannot be read.
+    pub(super) async fn tenure(&self, session: &SessionId) -> Option<Tenure> {
+        let record = self.cluster.as_ref()?.state().session(&session.0).await;
+        record.ok()?.as_ref().map(Tenure::of)
+    }
+
     /// Ends the processes of an agent once `has_finished` holds for its record.
     pub fn end_processes_with_agents(&self, has_finished: fn(&AgentRecord) -> bool) {
         self.has_agent_finished.get_or_init(|| has_finished);

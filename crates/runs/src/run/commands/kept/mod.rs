@@ -27,6 +27,7 @@ use utoipa::ToSchema;
 
 pub(super) use self::joining::Hold;
 pub(super) use self::lifetime::EndCause;
+use self::lifetime::Tenure;
 pub use self::ports::{PortConnection, PortError};
 pub(super) use self::sharing::Publication;
 
@@ -58,6 +59,7 @@ struct Registry {
 pub(super) struct Kept {
     session: SessionId,
     key: CheckoutKey,
+    tenure: Tenure,
     access: SandboxAccess,
     /// The projects that its processes can read.
     projects: ProjectAccess,

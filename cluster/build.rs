@@ -34,6 +34,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bytes(".mcp_v8.v1.ProposeRequest.command")
         .bytes(".mcp_v8.v1.SnapshotChunk.data")
         .bytes(".mcp_v8.v1.BlobChunk.data")
+        .bytes(".mcp_v8.v1.PortMessage.data")
         .bytes(".mcp_v8.v1.PackedCommit.delta_tokens")
         .bytes(".mcp_v8.v1.SaveBackupReply.data")
         .bytes(".mcp_v8.v1.BackupRecord.state")

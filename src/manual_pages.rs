@@ -32,6 +32,7 @@ pub const PAGES: &[ManualPage] = pages![
     "erasure",
     "errors",
     "files",
+    "forwarding",
     "frameworks",
     "git",
     "guarantees",

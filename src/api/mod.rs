@@ -39,6 +39,7 @@ mod openapi_additions;
 mod owners;
 mod packages;
 mod parts;
+mod ports;
 mod prefer;
 mod problem;
 mod programs;
@@ -68,6 +69,7 @@ use common::audit::Audit;
 use common::config::HttpConfig;
 use common::error_code::ErrorCode;
 pub use guard::Guard;
+pub(crate) use ports::{Aborted, PortSocket};
 pub use problem::Problem;
 pub use proxy::PathPrefix;
 use service::Services;
@@ -86,6 +88,7 @@ fn routes() -> OpenApiRouter<Services> {
         .merge(forks::routes())
         .merge(inspection::routes())
         .merge(files::routes())
+        .merge(ports::routes())
         .merge(packages::routes())
         .merge(tasks::routes())
         .merge(task_events::routes())

@@ -19,6 +19,7 @@ mod excerpt;
 mod exec;
 mod exit;
 mod extract;
+mod forward;
 mod health;
 mod health_probe;
 mod host_files;

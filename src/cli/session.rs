@@ -19,6 +19,7 @@ use wire::{
 
 use super::copy::copy;
 use super::exec::report_refusal;
+use super::forward::forward;
 use super::http_client::{self, Reply};
 use super::migrate::migrate;
 use super::repl::typed_code;
@@ -148,6 +149,9 @@ pub async fn session(args: SessionArgs) -> anyhow::Result<Exit> {
             engine,
         } => client.export(&session, &file, engine).await,
         SessionCommand::Cp { from, to } => copy(&client.server, &from, &to).await,
+        SessionCommand::Forward { session, ports } => {
+            Box::pin(forward(&client.server, &session, ports)).await
+        }
         SessionCommand::Migrate { session, force } => {
             migrate(&client.server.url, &session, force, client.server.json).await
         }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use wire::CreateSessionBody;
 
+use super::forward::PortMapping;
 use super::server::Server;
 
 /// Arguments of `session`.
@@ -179,6 +180,17 @@ pub enum SessionCommand {
         from: String,
         #[arg(value_name = "TO")]
         to: String,
+    },
+    /// Forward a local port to a server that runs in a session, and print its URL
+    ///
+    /// Start the server in a bash run with --keep-processes. This command listens only on the loopback interface, and
+    /// runs until it is interrupted or its key is refused.
+    Forward {
+        #[arg(value_name = "SESSION")]
+        session: String,
+        /// The server's port, and the local port if it differs; a local port of 0 selects a free one
+        #[arg(value_name = "[LOCAL:]PORT")]
+        ports: PortMapping,
     },
     /// Migrate a session to the server's current engine by replaying all of its runs
     ///

@@ -3,21 +3,24 @@
 use std::time::Duration;
 
 use cluster::proto::forward_request::Call;
+use cluster::proto::port_message::Kind;
 use cluster::proto::{
     ExecuteInSession, FollowItem, FollowRequest, ForwardReply, ForwardRequest, InspectReply,
-    InspectRequest, forward_server,
+    InspectRequest, ListProcessesReply, ListProcessesRequest, PortMessage, forward_server,
 };
 use common::caller::Caller;
+use common::error_code::CallerError as _;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use runs::client_calls::{CallOwner, Locator};
 use runs::client_tools::CallResult;
 use runs::executions::Executions;
+use runs::ports::{self, Ports};
 use runs::run::{ExecutionId, ForwardedRun, RequestWire, Runs};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use sessions::Sessions;
-use tonic::{Request, Response, Status};
+use sessions::{SessionId, Sessions};
+use tonic::{Request, Response, Status, Streaming};
 
 use super::error_status;
 
@@ -28,13 +31,18 @@ const WAIT_MAX: Duration = Duration::from_secs(600);
 pub struct ForwardService {
     executions: Executions,
     runs: Runs,
+    ports: Ports,
 }
 
 impl ForwardService {
     /// Serves this node's executions. Only a delegated run is forwarded again.
-    pub fn new(executions: Executions) -> Self {
+    pub fn new(executions: Executions, ports: Ports) -> Self {
         let runs = executions.runs().clone();
-        Self { executions, runs }
+        Self {
+            executions,
+            runs,
+            ports,
+        }
     }
 }
 
@@ -119,9 +127,7 @@ impl ForwardService {
                 Vec::new()
             }
             Call::IsWarm(request) => {
-                let id = request.session_id[..].try_into();
-                let id = id.map_err(|_| Status::invalid_argument("invalid session id"))?;
-                json(&self.executions.is_warm(&id))
+                json(&self.executions.is_warm(&session_id(&request.session_id)?))
             }
         })
     }
@@ -164,6 +170,37 @@ impl forward_server::Forward for ForwardService {
         reply.map(Response::new).map_err(error_status)
     }
 
+    async fn list_processes(
+        &self,
+        request: Request<ListProcessesRequest>,
+    ) -> Result<Response<ListProcessesReply>, Status> {
+        let session = session_id(&request.get_ref().session_id)?;
+        let json = json(&self.ports.local_processes(&session).await);
+        Ok(Response::new(ListProcessesReply { json }))
+    }
+
+    type ConnectPortStream = BoxStream<'static, Result<PortMessage, Status>>;
+
+    async fn connect_port(
+        &self,
+        request: Request<Streaming<PortMessage>>,
+    ) -> Result<Response<BoxStream<'static, Result<PortMessage, Status>>>, Status> {
+        let caller = Caller::of_peer(request.metadata().as_ref());
+        let mut inbox = request.into_inner();
+        let first = tokio::time::timeout(caller.cluster_timeout(), inbox.message()).await;
+        let first = first.unwrap_or(Ok(None))?;
+        let Some(Kind::Open(open)) = first.and_then(|message| message.kind) else {
+            return Err(Status::invalid_argument("the first message must be `open`"));
+        };
+        let session = session_id(&open.session_id)?;
+        let port =
+            u16::try_from(open.port).map_err(|_| Status::invalid_argument("invalid port"))?;
+        let messages = self.ports.serve_peer(&caller, session, port, inbox).await;
+        Ok(Response::new(
+            messages.map_err(port_status)?.map(Ok).boxed(),
+        ))
+    }
+
     type FollowStream = BoxStream<'static, Result<FollowItem, Status>>;
 
     async fn follow(
@@ -198,6 +235,18 @@ impl forward_server::Forward for ForwardService {
 fn id(text: &str) -> Result<ExecutionId, Status> {
     text.parse()
         .map_err(|_| Status::invalid_argument("invalid execution id"))
+}
+
+fn session_id(bytes: &[u8]) -> Result<SessionId, Status> {
+    SessionId::try_from(bytes).map_err(|_| Status::invalid_argument("invalid session id"))
+}
+
+/// Like [`error_status`], with the error's hint as the details.
+fn port_status(error: ports::Error) -> Status {
+    let hint = error.hint().unwrap_or_default();
+    let status = error_status(error);
+    let metadata = status.metadata().clone();
+    Status::with_details_and_metadata(status.code(), status.message(), hint.into(), metadata)
 }
 
 fn call_address(owner: Option<CallOwner>, locator: &str) -> Result<(CallOwner, Locator), Status> {

@@ -43,6 +43,7 @@ pub fn admin(services: &Services) -> Arc<dyn Admin> {
 pub fn routes(services: &Services) -> Routes {
     let Services {
         executions,
+        ports,
         tags,
         blobs,
         backups,
@@ -60,7 +61,7 @@ pub fn routes(services: &Services) -> Routes {
         )
         .add_service(BlobsServer::new(BlobsService::new(blobs.clone())))
         .add_service(
-            ForwardServer::new(ForwardService::new(executions.clone()))
+            ForwardServer::new(ForwardService::new(executions.clone(), ports.clone()))
                 .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(reflection().build_v1().expect("the descriptors are valid"))

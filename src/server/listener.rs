@@ -99,7 +99,7 @@ async fn connection(
 }
 
 async fn serve_http(
-    stream: impl AsyncRead + AsyncWrite + Send + Unpin,
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     router: impl Service<
         Request<Incoming>,
         Response = Response,
@@ -115,7 +115,8 @@ async fn serve_http(
     let served = http1::Builder::new()
         .timer(timer)
         .header_read_timeout(silence.idle_max)
-        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router));
+        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router))
+        .with_upgrades();
     let mut served = std::pin::pin!(served);
     let ended = tokio::select! {
         ended = served.as_mut() => ended,

@@ -164,6 +164,8 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     } else {
         Duration::ZERO
     };
+    // First, so that no client mistakes the end of a session's sandbox for the end of its data.
+    services.ports.close().await;
     let cancelled = drain(services, patience).await;
     node.runner.close().await;
     let door = match guests {

@@ -35,6 +35,8 @@ pub enum Purpose {
     Heartbeat,
     /// State snapshots and blobs.
     Snapshot,
+    /// Connections to the ports of sessions.
+    Ports,
     /// Forwarded user requests and all other calls.
     Forward,
 }
@@ -48,6 +50,7 @@ impl Purpose {
         let (period_s, timeout_s) = match self {
             Self::Heartbeat => (1, 2),
             Self::Replication | Self::Forward => (1, 5),
+            Self::Ports => (5, 15),
             Self::Snapshot => (10, 30),
         };
         (

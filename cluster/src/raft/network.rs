@@ -178,7 +178,7 @@ impl Network {
             // openraft accepts a reply after the heartbeat interval, and it renews the lease until it is a lease old. A
             // longer wait would hold back the next heartbeat until a follower with a stalled disk starts an election.
             Purpose::Heartbeat => self.timings.leader_lease(),
-            Purpose::Replication | Purpose::Snapshot | Purpose::Forward => {
+            Purpose::Replication | Purpose::Snapshot | Purpose::Ports | Purpose::Forward => {
                 option.soft_ttl().max(APPEND_TIMEOUT_MIN)
             }
         }

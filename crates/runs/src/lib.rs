@@ -7,6 +7,7 @@
 //! * `executions`: access to any node's executions, routing to a session's node, and handovers to less loaded nodes.
 //! * `workspace`: the node's side of a run's file system; `packages`: npm packages, provided as files.
 //! * `files`: the file API of sessions, where a write is a run; `diff`: differences between texts or file trees.
+//! * `ports`: the processes that a session keeps, and connections to their ports, through any node.
 //! * `templates`: creates, shares and rebuilds templates.
 //! * `tools`: tool calls from code; `client_tools`: the tools that a request declares and its client runs.
 //! * `client_calls`: cancellations, forms and resumed streams of MCP calls through any node.
@@ -24,6 +25,7 @@ pub mod files;
 pub mod gzip;
 pub mod metrics;
 pub mod packages;
+pub mod ports;
 pub mod readiness;
 pub mod run;
 pub mod templates;

@@ -17,6 +17,7 @@ use runs::client_grants::ClientGrants;
 use runs::executions::Executions;
 use runs::files::Files;
 use runs::packages::Packages;
+use runs::ports::Ports;
 use runs::readiness::Readiness;
 use runs::run::{Runs, default_limits};
 use runs::templates::Templates;
@@ -69,6 +70,8 @@ pub struct Services {
     pub executions: Executions,
     /// The files of sessions.
     pub files: Files,
+    /// The kept processes of sessions, and connections to their ports.
+    pub ports: Ports,
     /// The tags.
     pub tags: Tags,
     /// The templates.
@@ -270,6 +273,7 @@ impl Services {
             ready,
             streams,
             kept_in: is_kept.then(|| directory.to_owned()),
+            ports: Ports::new(executions.clone(), cluster.clone()),
             tags: Tags::new(cluster.clone(), sessions.clone()),
             templates: Templates::new(cluster.clone(), executions.clone(), engines.clone()),
             backups: Backups::new(

@@ -30,7 +30,7 @@ enum RequiredCredentials {
     Key(Audience, ResourceKind),
 }
 
-const TABLE: [(&str, RequiredCredentials); 63] = [
+const TABLE: [(&str, RequiredCredentials); 65] = [
     (
         "Tags/Put",
         RequiredCredentials::Key(Audience::Users, ResourceKind::Nothing),
@@ -90,6 +90,8 @@ const TABLE: [(&str, RequiredCredentials); 63] = [
     ("Blobs/Discard", RequiredCredentials::Secret),
     ("Blobs/Sweep", RequiredCredentials::Secret),
     ("Forward/Call", RequiredCredentials::Secret),
+    ("Forward/ConnectPort", RequiredCredentials::Secret),
+    ("Forward/ListProcesses", RequiredCredentials::Secret),
     ("Forward/Follow", RequiredCredentials::Secret),
     ("Forward/Inspect", RequiredCredentials::Secret),
     ("Peer/Identify", RequiredCredentials::Secret),

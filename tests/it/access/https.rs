@@ -14,7 +14,7 @@ use super::AuthNode;
 use crate::support::{program, run};
 
 /// Terminates TLS in front of `backend` until the test ends. Returns the proxy's URL and its certificate in PEM.
-async fn tls_proxy(backend: String) -> (String, String) {
+pub(super) async fn tls_proxy(backend: String) -> (String, String) {
     let CertifiedKey { cert, signing_key } =
         generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
     let key = PrivatePkcs8KeyDer::from(signing_key.serialize_der());

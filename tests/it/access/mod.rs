@@ -10,6 +10,7 @@ mod calls;
 mod engine_drill;
 mod erasure;
 mod fairness;
+mod forwards;
 mod guards;
 mod https;
 mod idempotency;

@@ -13,6 +13,8 @@ use super::table::{
 const IMPORT: &str = "POST /api/sessions/{name}/import";
 /// Takes an archive.
 const UNPACK: &str = "PUT /api/sessions/{name}/files";
+/// Takes a WebSocket handshake.
+const CONNECT: &str = "GET /api/sessions/{name}/ports/{port}";
 
 /// A route, who may use it, the kind of resource it addresses, and a valid request body.
 type Row = (&'static str, Audience, ResourceKind, Value);
@@ -75,6 +77,8 @@ fn table() -> Vec<Row> {
         // The session need not exist: each caller sees the reflog of their own namespace.
         plain("GET /api/sessions/{name}/reflog", Readers, Session),
         plain("GET /api/sessions/{name}/packages", ItsReaders, Session),
+        plain("GET /api/sessions/{name}/processes", ItsReaders, Session),
+        plain(CONNECT, ItsUsers, Session),
         plain("GET /api/sessions/{name}/forks", ItsReaders, Session),
         plain("GET /api/sessions/{name}/variables", ItsReaders, Session),
         plain(
@@ -241,6 +245,7 @@ async fn routes_match_access_table() {
         let what = what.replace("tables/{path}", "tables/empty.db");
         let what = what.replace("{path}", "file").replace("{step}", "1");
         let what = what.replace("{call}", "1").replace("{run}", "1");
+        let what = what.replace("{port}", "8000");
         let mut for_all = None;
         for who in CallerKind::ALL {
             let Some(expected) = is_for.expects(who) else {
@@ -259,6 +264,7 @@ async fn routes_match_access_table() {
                     let status = reply.status().as_u16();
                     (status, reply.json().await.unwrap_or_default())
                 }
+                CONNECT => super::forwards::refusal(person.request(&what)).await,
                 _ => person.ask(&what, body.clone()).await,
             };
             if is_for == Audience::All {
@@ -269,6 +275,8 @@ async fn routes_match_access_table() {
             }
             let comes = match (status, answer["code"].as_str()) {
                 (200..300, _) => AccessOutcome::Done,
+                // The request has reached the session's node, which runs no commands.
+                (409, Some("commands_off")) if route == CONNECT => AccessOutcome::Done,
                 (401, Some("unauthorized")) => AccessOutcome::Unauthorized,
                 (403, Some("forbidden")) => AccessOutcome::Forbidden,
                 (404, Some(code)) if code != "not_found" => AccessOutcome::NotFound,

@@ -73,6 +73,9 @@ pub struct Target {
     /// The session name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
+    /// The session's port to which the request connects.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
     /// The tag name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tag: Option<String>,
@@ -151,6 +154,7 @@ impl Target {
         let Self {
             belongs_to: _,
             session,
+            port: _,
             tag,
             template,
             task,

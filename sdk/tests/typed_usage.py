@@ -24,6 +24,8 @@ def blocking() -> None:
         plain = [double, greet]
         assert_type(session.run("1", tools=mixed).png, bytes | None)
         assert_type(session.start_task("1", tools=plain, name="one").info().name, str | None)
+        with session.forward(8000) as forward:
+            assert_type(forward, mcp_v8.Forward)
         session.run("1", timeout=1)  # type: ignore[call-arg]
 
 
@@ -34,4 +36,6 @@ async def asynchronous() -> None:
         assert_type(await anext(session.history()), Commit)
         assert_type((await session.files.list())[0], FileInfo)
         assert_type([entry async for entry in session.files.list()], list[FileInfo])
+        async with session.forward(8000) as forward:
+            assert_type(forward.url, str)
         session.run("1")  # type: ignore[unused-coroutine]

@@ -4,6 +4,7 @@ from ._agents import Agent
 from ._client import Client, connect, connect_async, local, local_async
 from ._code_tool import CodeTool
 from ._description import describe
+from ._forward import Forward
 from ._modes import Async
 from ._reply import Reply
 from ._sessions import Session
@@ -49,6 +50,7 @@ __all__ = [
     "ConflictError",
     "ConversionError",
     "Error",
+    "Forward",
     "InvalidRequestError",
     "NotFoundError",
     "OutcomeUnknownError",

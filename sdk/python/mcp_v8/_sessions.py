@@ -2,19 +2,22 @@
 
 import logging
 from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from pathlib import PurePosixPath
-from typing import Any, Unpack
+from typing import Any, Unpack, overload
 
 import httpx
 
 from ._encoding import file_bytes
-from ._modes import Mode, listing, operation, unpaged_listing
+from ._forward import Forward, Forwarder
+from ._modes import Async, Mode, Sync, listing, operation, unpaged_listing
 from ._runner import Runner
 from ._tools import Tool
 from ._transport import Handle, Transport, key_header, segment, with_key
 from .errors import ApiError, InvalidRequestError, file_error
 from .models import Commit, FileInfo, SessionInfo
 from .options import SessionLanguage, SessionOptions
+from .records import KeptProcess
 
 WORKSPACE = "/workspace"
 
@@ -67,6 +70,24 @@ class Session(Runner[Mode]):
             target = {"commit": info["commits"] + to, "if_heap": info["heap"]}
         # A repeat would discard the runs that other clients have made meanwhile.
         await self._transport.post(f"{self._path}/reset", target, query={"session_id": self.id}, repeatable=False)
+
+    @unpaged_listing
+    async def processes(self) -> Sequence[KeptProcess]:
+        """Lists the processes that `keep_processes` has left running."""
+        processes: list[KeptProcess] = (await self._transport.get(f"{self._path}/processes", session_id=self.id))["processes"]
+        return processes
+
+    @overload
+    def forward(self: "Session[Sync]", port: int, *, local_port: int = 0) -> AbstractContextManager[Forward]: ...
+    @overload
+    def forward(self: "Session[Async]", port: int, *, local_port: int = 0) -> AbstractAsyncContextManager[Forward]: ...
+    def forward(self, port: int, *, local_port: int = 0) -> AbstractContextManager[Forward] | AbstractAsyncContextManager[Forward]:
+        """Within a `with` block, forwards a local port, by default a free one, to a server in the session.
+
+        A connection that fails is reset, and the logger `mcp_v8` has the reason.
+        """
+        forwarder = Forwarder(self._transport, self._path, self.id, port, local_port)
+        return forwarder.serve() if isinstance(self._mode, Async) else forwarder.serve_in_thread()
 
     @operation
     async def delete(self) -> None:

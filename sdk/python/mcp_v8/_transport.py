@@ -116,7 +116,7 @@ class Transport(Generic[Mode]):
                 method, url + path, stream=stream, watch=watch, content=body, params=params, headers=headers, timeout=timeout
             ) as response:
                 self._responded_at[url] = time.monotonic()
-                if not response.is_success:
+                if not response.is_success and response.status_code != httpx.codes.SWITCHING_PROTOCOLS:
                     await self.mode.read(response)
                     raise self._failure(response)
                 yield response

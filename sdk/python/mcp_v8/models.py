@@ -21,6 +21,7 @@ from .records import (
     ChangedFile,
     FailedAttempt,
     ForkOrigin,
+    KeptProcess,
     LimitOverrides,
     Picture,
     ScheduledRun,
@@ -95,6 +96,7 @@ class Run(Model):
     stdout: Contents = b""
     stderr: Contents = b""
     streams_truncated: bool = False
+    processes: list[KeptProcess] = Field(default_factory=list)
     phases: Phases | None = None
     heap: str | None = None
     execution_id: str | None = None

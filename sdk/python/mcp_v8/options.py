@@ -43,6 +43,7 @@ class CommandOptions(RunOptions, total=False):
     env: Mapping[str, str] | None
     cwd: str | None
     separate_output: bool
+    keep_processes: bool
 
 
 class TaskOptions(CommandOptions, total=False):

@@ -21,6 +21,12 @@ class ChangedFile(TypedDict):
     url: NotRequired[str | None]
 
 
+class KeptProcess(TypedDict):
+    pid: int
+    name: str
+    ports: list[int]
+
+
 class Picture(TypedDict):
     media_type: str
     base64: str

@@ -18,7 +18,7 @@ export { type LocalOptions, local } from "./local.ts";
 export type * from "./records.ts";
 export type { Reply } from "./reply.ts";
 export type { StandardSchema } from "./schema.ts";
-export type { Files, PythonSession, Session } from "./sessions.ts";
+export type { Files, Forward, ForwardOptions, PythonSession, Session } from "./sessions.ts";
 export type { Task, WaitOptions } from "./tasks.ts";
 export { type Tool, type ToolContext, type Tools, type ToolWithContext, tool } from "./tools.ts";
 export type { ConnectOptions } from "./transport.ts";

@@ -47,6 +47,12 @@ export interface ForkOrigin {
   turn: number;
 }
 
+export interface KeptProcess {
+  pid: number;
+  name: string;
+  ports: number[];
+}
+
 export interface LimitOverrides {
   timeout_ms?: number;
   heap_mb?: number;

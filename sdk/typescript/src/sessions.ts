@@ -2,12 +2,28 @@ import { CodeTool, type CodeToolOptions, decidesOwnApprovals } from "./code-tool
 import { type Definition, fetchDefinition } from "./description.ts";
 import { checkContents, keyHeader, segment, withKey } from "./encoding.ts";
 import { ConflictError, InvalidRequestError } from "./errors.ts";
+import type { KeptProcess } from "./records.ts";
 import { Runner } from "./runner.ts";
 import { declarations, mergeTools, refuseApprovalOption, type Tools } from "./tools.ts";
 import type { Query, Transport } from "./transport.ts";
 import type { Commit, Contents, FileInfo, SessionInfo, SessionLanguage, SessionOptions } from "./types.ts";
 
 const WORKSPACE = "/workspace";
+
+export interface ForwardOptions {
+  /** The default is a free port. */
+  local_port?: number;
+  /** Receives the reason why a connection was reset. The default prints a warning. */
+  on_error?: (error: Error) => void;
+}
+
+/** A local port that leads to a port of a session. */
+export interface Forward {
+  readonly port: number;
+  readonly url: string;
+  /** Stops listening, and resets the open connections. */
+  close(): Promise<void>;
+}
 
 /** A handle to a session. Once the session is deleted, operations throw `NotFoundError`, even if its name is reused. */
 export class Session extends Runner {
@@ -58,6 +74,22 @@ export class Session extends Runner {
     const target = typeof to === "number" ? await this.#countFromStart(to) : { heap: to };
     // A repeat would discard the runs that other clients have made meanwhile.
     await this.transport.post(`${this.#path}/reset`, target, { query: { session_id: this.id }, repeatable: false });
+  }
+
+  /** Lists the processes that `keep_processes` has left running. */
+  async processes(): Promise<KeptProcess[]> {
+    return (await this.transport.get<{ processes: KeptProcess[] }>(`${this.#path}/processes`, { session_id: this.id })).processes;
+  }
+
+  /** Forwards a local port to a server in the session, until the result is closed. Needs `node:net`. */
+  async forward(port: number, options: ForwardOptions = {}): Promise<Forward> {
+    if (!(Number.isInteger(port) && port > 0 && port < 65536)) throw new RangeError("the port must be an integer from 1 to 65535");
+    const { startForward } = await import("./node/forward.ts");
+    if (!startForward) throw new TypeError("forward() needs node:net; in a browser, run `mcp-v8 session forward` instead");
+    // Throws for a refused key, a deleted session, or a node that cannot forward.
+    await this.processes();
+    const route = `${this.#path}/ports/${port}?session_id=${this.id}`;
+    return startForward((attempt) => this.transport.withEndpoint(route, attempt), options);
   }
 
   delete(): Promise<void> {

@@ -67,6 +67,13 @@ export interface RequestOptions {
   subject?: "admin" | "approver";
 }
 
+/** What a request needs that does not go through `fetch`. */
+export interface Endpoint {
+  url: URL;
+  key?: string;
+  ca?: string;
+}
+
 export interface Reply {
   headers: Headers;
   chunks: AsyncIterable<Uint8Array<ArrayBuffer>>;
@@ -181,6 +188,21 @@ export class Transport {
     }
   }
 
+  /** Tries each node once, for a request that does not go through `fetch`. */
+  async withEndpoint<T>(path: string, attempt: (endpoint: Endpoint) => Promise<T>): Promise<T> {
+    for (let attemptsLeft = this.#urls.length - 1; ; attemptsLeft--) {
+      const node = this.#node;
+      try {
+        const key = this.localNode?.token("admin") ?? this.#options.key;
+        return await attempt({ url: new URL(this.url + path), key, ca: this.#options.ca });
+      } catch (error) {
+        if (!isTransient(error) || attemptsLeft === 0) throw error;
+        this.#node = (node + 1) % this.#urls.length;
+        this.#respondedAt = -Infinity;
+      }
+    }
+  }
+
   request(method: string, path: string, options: RequestOptions = {}): Promise<Response> {
     return this.retry(async () => buffer(await this.open(method, path, options)), options);
   }
@@ -236,7 +258,7 @@ export async function buffer(reply: Reply): Promise<Response> {
   return new Response(new Blob(parts), { headers: reply.headers });
 }
 
-function failure(url: URL, response: Response, text: string): ApiError {
+export function failure(url: URL, response: Pick<Response, "status" | "headers">, text: string): ApiError {
   if (response.headers.get("Content-Type")?.startsWith("application/problem+json")) return fromProblem(JSON.parse(text));
   const detail = `${url}${proxyNote(url)} returned ${response.status}: ${text.slice(0, 200)}`;
   // A proxy's error does not say whether a node received the request.

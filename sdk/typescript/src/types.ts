@@ -9,6 +9,7 @@ import type {
   ChangedFile,
   FailedAttempt,
   ForkOrigin,
+  KeptProcess,
   LimitOverrides,
   ModelReply,
   Picture,
@@ -57,6 +58,7 @@ export interface CommandOptions extends RunOptions {
   env?: Record<string, string>;
   cwd?: string;
   separate_output?: boolean;
+  keep_processes?: boolean;
 }
 
 export interface TaskOptions extends CommandOptions {
@@ -153,6 +155,7 @@ export interface Run extends Outcome {
   stdout?: Contents;
   stderr?: Contents;
   streams_truncated?: boolean;
+  processes?: KeptProcess[];
   phases?: Phases;
   belongs_to?: string;
   calls?: CallRecord[];

@@ -2,7 +2,7 @@
 
 declare module "node:events" {
   class EventEmitter {
-    on(event: string, listener: (value: never) => void): this;
+    on(event: string, listener: (...values: never[]) => void): this;
     off(event: string, listener: (value: never) => void): this;
   }
 }
@@ -16,7 +16,7 @@ declare module "node:stream" {
     destroy(): void;
   }
   interface Writable extends EventEmitter {
-    write(data: string): void;
+    write(data: string | Uint8Array, done?: (error: unknown) => void): boolean;
     end(data?: Uint8Array): void;
     destroy(): void;
   }
@@ -26,18 +26,29 @@ declare module "node:net" {
   import type { EventEmitter } from "node:events";
   import type { Readable, Writable } from "node:stream";
   interface Socket extends Readable, Writable {
+    readonly readableEnded: boolean;
+    readonly writableEnded: boolean;
+    [Symbol.asyncIterator](): AsyncIterator<Uint8Array>;
+    pause(): void;
+    resetAndDestroy(): void;
+    setNoDelay(isOn: boolean): void;
     unref(): void;
+    unshift(data: Uint8Array): void;
+  }
+  interface Server extends EventEmitter {
+    maxConnections: number;
+    address(): { port: number };
+    listen(address: string | { host: string; port: number }, ready: () => void): void;
+    close(): void;
   }
   function connect(path: string): Socket;
-  function createServer(options: {
-    allowHalfOpen: boolean;
-  }): EventEmitter & { listen(path: string, ready: () => void): void; close(): void };
+  function createServer(options: { allowHalfOpen: boolean; noDelay?: boolean }): Server;
 }
 
 declare module "node:http" {
   import type { Readable, Writable } from "node:stream";
   class Agent {
-    constructor(options: { keepAlive: boolean; timeout: number });
+    constructor(options: { keepAlive: boolean; timeout?: number; proxyEnv?: object });
   }
   interface IncomingMessage extends Readable {
     statusCode?: number;
@@ -92,7 +103,7 @@ declare module "node:crypto" {
   }
   function createHash(algorithm: string): Hash;
   function createHmac(algorithm: string, key: string): Hash;
-  function randomBytes(length: number): { toString(encoding: "hex"): string };
+  function randomBytes(length: number): { toString(encoding: "hex" | "base64"): string };
 }
 
 declare module "node:fs" {

@@ -92,6 +92,7 @@ interface OpenSession extends SessionRef {
   run?: number;
   select(run: number | undefined): void;
 }
+interface KeptProcess { pid: number; name: string; ports: number[] }
 interface Variable { name: string; text: string; bytes: number }
 interface DatabasePreview { tables: string[]; table?: string; columns: string[]; rows: (string | null)[][]; truncated: boolean }
 interface ForkTree { sessions: { name: string; commits: number; forked_from?: string; forked_at?: number }[]; complete: boolean }

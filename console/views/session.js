@@ -7,6 +7,7 @@ import { cellList } from "../components/notebook/cells.js";
 import { composer } from "../components/notebook/composer.js";
 import { forkTreeView } from "../components/notebook/forks.js";
 import { inspector } from "../components/notebook/inspector.js";
+import { processList } from "../components/notebook/processes.js";
 import { historySlider } from "../components/notebook/slider.js";
 import { address, path, updateAddress } from "../lib/address.js";
 import { coalesced, hasCode, request, sleep } from "../lib/api.js";
@@ -42,12 +43,13 @@ function notebook(session, slider, showLatest) {
   const { name, owner, signal } = session;
   const cells = cellList(session);
   const state = inspector(session);
-  const update = () => Promise.all([cells.update(), state.update()]);
+  const processes = processList(session);
+  const update = () => Promise.all([cells.update(), state.update(), processes.update()]);
   // The search for forks is expensive, so it runs once, after the rest has loaded.
   const findForks = () => request(path`/api/sessions/${name}/forks`, { query: { owner }, signal });
   const forks = deferred(update().then(findForks).then((tree) => forkTreeView(tree, session)));
   const next = session.canWrite && composer(session, () => showLatest().then(cells.update).then(cells.scrollToEnd));
-  const sections = h("div", "inspector-sections", state.element, h("section", { "aria-label": "Forks" }, h("h2", "label", "Forks"), forks));
+  const sections = h("div", "inspector-sections", processes.element, state.element, h("section", { "aria-label": "Forks" }, h("h2", "label", "Forks"), forks));
   return {
     element: h("div", "notebook", h("div", "stack", cells.element, next), h("aside", { class: "card inspector", "aria-label": "State" }, slider, sections)),
     update,

@@ -30,6 +30,7 @@ const FILES: &[(&str, &str)] = embed! {
     "components/notebook/composer.js"
     "components/notebook/forks.js"
     "components/notebook/inspector.js"
+    "components/notebook/processes.js"
     "components/notebook/slider.js"
     "components/outcome.js"
     "components/requests.js"

@@ -444,5 +444,14 @@ async fn transfer_of_a_session_ends_its_connections() {
     admin
         .succeeds("POST /api/sessions/app/chown", json!({"owner": "bob"}))
         .await;
-    assert_eq!(read_close(&mut socket).await.0, 1008);
+    // The transfer also ends the server, so the end of its direction may come first.
+    let closed = async {
+        loop {
+            if let Message::Close(frame) = socket.next().await.unwrap().unwrap() {
+                return u16::from(frame.unwrap().code);
+            }
+        }
+    };
+    let code = timeout(PATIENCE, closed).await;
+    assert_eq!(code.expect("TIMEOUT waiting for a close frame"), 1008);
 }

@@ -9,6 +9,7 @@ mod output;
 mod packs;
 mod scripts;
 mod servers;
+mod shared_memory;
 mod state;
 mod temporary;
 

@@ -76,7 +76,11 @@ const ABSENT: &[i64] = &[
 ];
 
 /// These allocate memory that belongs to no process. They are absent unless a cgroup counts that memory.
-const UNCOUNTED_MEMORY: &[i64] = &[libc::SYS_shmget, libc::SYS_msgget, libc::SYS_semget];
+const UNCOUNTED_MEMORY: &[i64] = &[libc::SYS_msgget, libc::SYS_semget];
+
+/// The largest System V shared memory segment without a cgroup. PostgreSQL needs one of 56 bytes as a lock. The kernel
+/// allows 4,096 segments in an IPC namespace, so they hold at most 16 MiB if a page has 4 KiB.
+const UNCOUNTED_SEGMENT_BYTES_MAX: u64 = 4096;
 
 const NAMESPACE_FLAGS: [i32; 7] = [
     libc::CLONE_NEWUSER,
@@ -96,6 +100,7 @@ pub(super) fn compile(has_cgroup: bool) -> Result<Vec<Vec<u8>>, BackendError> {
     let mut absent = unconditional(ABSENT);
     if !has_cgroup {
         absent.extend(unconditional(UNCOUNTED_MEMORY));
+        absent.insert(libc::SYS_shmget, large_segments()?);
     }
     let programs = [
         program(forbidden()?, libc::EPERM)?,
@@ -145,6 +150,23 @@ fn whiteouts() -> Result<Rules, BackendError> {
         (libc::SYS_mknodat, vec![is_device(2)?]),
         (libc::SYS_renameat2, vec![leaves_whiteout]),
     ]))
+}
+
+/// The `shmget` calls that could allocate more than [`UNCOUNTED_SEGMENT_BYTES_MAX`].
+fn large_segments() -> Result<Vec<SeccompRule>, BackendError> {
+    // The size is a `size_t`, so all 64 bits count.
+    let is_large = SeccompCondition::new(
+        1,
+        SeccompCmpArgLen::Qword,
+        SeccompCmpOp::Gt,
+        UNCOUNTED_SEGMENT_BYTES_MAX,
+    )?;
+    // This flag rounds any size up to a huge page.
+    let huge_pages = libc::SHM_HUGETLB as u64;
+    Ok(vec![
+        SeccompRule::new(vec![is_large])?,
+        rule(&[(2, SeccompCmpOp::MaskedEq(huge_pages), huge_pages)])?,
+    ])
 }
 
 /// Preallocation would fill the disk faster than the watchdog can react. libc falls back to writing.

@@ -68,6 +68,8 @@ impl LocalArgs {
             allow_commands: Some(self.allow_commands || language == LanguageArg::Bash),
             python: Some(language == LanguageArg::Python),
             commands: file.commands.clone(),
+            commands_mounts: file.commands_mounts.clone(),
+            commands_allow_net: file.commands_allow_net.clone(),
             net_ca: self.net_ca.clone(),
             mcp_servers: self.mcp_servers.clone(),
             allow_packages: self.packages.allow_packages.clone(),

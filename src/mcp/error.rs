@@ -6,6 +6,8 @@ use common::hint::Reader;
 use rmcp::ErrorData;
 use rmcp::model::{CallToolResult, ContentBlock, ErrorCode as RpcCode, RequestId};
 
+use super::client_view;
+
 /// A failed tool call. It is returned as a tool result so that the model can read it and correct the call.
 #[derive(Debug)]
 pub(super) struct ToolError {
@@ -17,9 +19,11 @@ pub(super) struct ToolError {
 impl<E: CallerError> From<E> for ToolError {
     fn from(error: E) -> Self {
         let mut text = format!("{}: {error}", error.code());
-        if let Some(hint) = error.hint() {
-            text.push_str(&format!("\nHint: {}", Reader::Model.adapt_hint(hint)));
+        if let Some(hint) = error.hint().and_then(client_view::usable_hint) {
+            text.push_str(&format!("\nHint: {hint}"));
         }
+        // The message may also name a remedy.
+        let mut text = Reader::Model.adapt_hint(&text);
         if let Some(retry_after_ms) = error.retry_after_ms() {
             text.push_str(&format!("\nTry again in {retry_after_ms} ms."));
         }
@@ -43,7 +47,7 @@ pub(super) fn error_data(error: &impl CallerError) -> ErrorData {
     let code = error.code();
     record_outcome(code);
     let rpc = i32::try_from(code.json_rpc_code()).unwrap_or(-32603);
-    let hint = error.hint().map(|hint| Reader::Model.adapt_hint(hint));
+    let hint = error.hint().and_then(client_view::usable_hint);
     let data = serde_json::json!({ "code": code, "hint": hint });
     ErrorData::new(RpcCode(rpc), error.to_string(), Some(data))
 }
@@ -52,7 +56,7 @@ pub(super) fn error_data(error: &impl CallerError) -> ErrorData {
 pub(super) fn outcome_unknown_response(id: &RequestId, is_modern: bool) -> String {
     let text = format!(
         "{}: the server process exited or lost the response, so this call may or may not have taken effect. Check \
-         before you retry, for example with session_log or task_list. A retry with the same `idempotency_key` returns \
+         its effects before you retry. A retry with the same `idempotency_key` returns \
          a committed result, or run_interrupted if the lost run may have had side effects.",
         ErrorCode::OutcomeUnknown
     );

@@ -23,8 +23,8 @@ pub(super) enum DataLocation<'a> {
 }
 
 /// Builds the first sentence of the instructions, which says what code can use.
-pub(super) fn summary(features: Features<'_>, has_python: bool) -> String {
-    let languages = if has_python {
+pub(super) fn summary(features: Features<'_>) -> String {
+    let languages = if features.has_python {
         "JavaScript, TypeScript and Python"
     } else {
         "JavaScript and TypeScript"
@@ -66,48 +66,74 @@ pub(super) fn summary(features: Features<'_>, has_python: bool) -> String {
     }
 }
 
+/// Says which of the access in the summary does not extend to shell commands.
+pub(super) fn command_limits(features: Features<'_>) -> String {
+    let mut text = String::new();
+    let Some(commands) = features.commands else {
+        return text;
+    };
+    let is_visible = |name: &str| commands.mounts.iter().any(|mount| mount.name == name);
+    if features.mounts.iter().any(|mount| !is_visible(&mount.name)) {
+        text.push_str(" Shell commands see only the mounts in --commands-mounts.");
+    }
+    if commands.allow_net.is_empty() && (features.hosts.is_some() || features.packages.is_some()) {
+        text.push_str(" Shell commands cannot download anything without --commands-allow-net.");
+    }
+    text
+}
+
 /// Builds the instructions after the summary. They mention only the tools that are offered.
 pub(super) fn instructions(
     config: &RunConfig,
+    has_sessions: bool,
     offers: impl Fn(&str) -> bool,
     location: DataLocation<'_>,
 ) -> String {
     let mut text = " Each run has its own sandboxed V8 process.".to_owned();
     let most = duration(config.limits.timeout_ms.max);
-    let sentences = [
+    let run_js = format!(
+        " Use run_js to run code and get the result. A run's timeout can be raised to at most {most}."
+    );
+    let task_create = match location {
+        DataLocation::Nowhere => " Use task_create for delayed or recurring work.",
+        _ => {
+            " Use task_create for delayed or recurring work, or work that must survive a server restart."
+        }
+    };
+    let sessions = if has_sessions {
+        " Runs with the same `session` share variables and files, so longer work can be split into several runs."
+    } else {
+        ""
+    };
+    // Each sentence follows the tools that it names.
+    let sentences: [(&[&str], &str); 11] = [
+        (&["run_js"], &run_js),
+        (&["run_python"], " Use run_python for Python."),
+        (&["bash"], " Use bash for shell commands."),
         (
-            "run_js",
-            format!(" Use run_js to run code and get the result. A run's timeout can be raised to at most {most}."),
-        ),
-        ("run_python", " Use run_python for Python.".to_owned()),
-        ("tools_search", " Use tools_search to find the tools of the MCP servers, and call them from code.".to_owned()),
-        (
-            "execution_start",
-            " Use execution_start to run code in the background, up to the same maximum, and execution_get for the result."
-                .to_owned(),
-        ),
-        (
-            "session_log",
-            " Runs with the same `session` share variables and files, so longer work can be split into several runs. Use session_log to see a session's history, \
-             session_fork to branch it and session_reset to roll it back."
-                .to_owned(),
-        ),
-        (
-            "task_create",
-            match location {
-                DataLocation::Nowhere => " Use task_create for delayed or recurring work.",
-                _ => " Use task_create for delayed or recurring work, or work that must survive a server restart.",
-            }
-            .to_owned(),
+            &["tools_search"],
+            " Use tools_search to find the tools of the MCP servers, and call them from code.",
         ),
         (
-            "tag_put",
-            " Use tag_put and tag_get for notes shared with other agents; code cannot access tags.".to_owned(),
+            &["execution_start", "execution_get"],
+            " Use execution_start to run code in the background, up to the same maximum, and execution_get for the result.",
+        ),
+        (&[], sessions),
+        (
+            &["session_log"],
+            " Use session_log to see a session's history.",
+        ),
+        (&["session_fork"], " session_fork branches a session."),
+        (&["session_reset"], " session_reset rolls a session back."),
+        (&["task_create"], task_create),
+        (
+            &["tag_put", "tag_get"],
+            " Use tag_put and tag_get for notes shared with other agents; code cannot access tags.",
         ),
     ];
-    for (tool, sentence) in sentences {
-        if offers(tool) {
-            text.push_str(&sentence);
+    for (tools, sentence) in sentences {
+        if tools.iter().all(|tool| offers(tool)) {
+            text.push_str(sentence);
         }
     }
     match location {
@@ -123,9 +149,14 @@ pub(super) fn instructions(
 }
 
 /// Builds the description of execution_start.
-pub(super) fn execution_start_description(config: &RunConfig) -> String {
+pub(super) fn execution_start_description(config: &RunConfig, features: Features<'_>) -> String {
+    let start = if features.offers("run_js") {
+        "Like run_js, but"
+    } else {
+        "Runs JavaScript or TypeScript, and"
+    };
     format!(
-        "Like run_js, but returns an execution_id at once. `timeout_ms` defaults to its maximum, {}. {}",
+        "{start} returns an execution_id at once. `timeout_ms` defaults to its maximum, {}. {}",
         duration(config.limits.timeout_ms.max),
         retention(config)
     )
@@ -156,14 +187,15 @@ mod tests {
         assert!(text.contains("1.5 seconds and 77 MB"), "{text}");
         assert!(retention(&config).contains("for 2 hours"));
         assert!(
-            instructions(&config, |_| true, DataLocation::Elsewhere).contains("at most 1 minute")
+            instructions(&config, true, |_| true, DataLocation::Elsewhere)
+                .contains("at most 1 minute")
         );
     }
 
     #[test]
     fn instructions_mention_only_offered_tools() {
         let config = RunConfig::default();
-        let all = instructions(&config, |_| true, DataLocation::Elsewhere)
+        let all = instructions(&config, true, |_| true, DataLocation::Elsewhere)
             + &run_js_description(&config, Features::default());
         assert!(
             all.contains("`session`") && all.contains("task_create"),
@@ -173,13 +205,17 @@ mod tests {
             has_sessions: false,
             ..Features::default()
         };
-        let few = instructions(&config, |tool| tool == "run_js", DataLocation::Elsewhere)
-            + &run_js_description(&config, no_sessions);
+        let few = instructions(
+            &config,
+            false,
+            |tool| tool == "run_js",
+            DataLocation::Elsewhere,
+        ) + &run_js_description(&config, no_sessions);
         assert!(
             few.contains("run_js") && !few.contains("session") && !few.contains("task_"),
             "{few}"
         );
-        let description = |location| instructions(&config, |_| true, location);
+        let description = |location| instructions(&config, true, |_| true, location);
         assert!(description(DataLocation::Here(Path::new("/a/b"))).contains("stored in /a/b"));
         assert!(description(DataLocation::Nowhere).contains("in memory only"));
     }

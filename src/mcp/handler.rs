@@ -26,6 +26,7 @@ use rmcp::{ErrorData, RoleServer, ServerHandler};
 use service::Services;
 
 use super::audit::{RequestAudit, resource_target, task_target};
+use super::client_view::ClientView;
 use super::console::CallNotifier;
 use super::error::{ToolError, error_data};
 use super::revocation::{RequestCredential, unless_revoked};
@@ -150,6 +151,13 @@ impl McpHandler {
 
     fn caller(&self, context: &RequestContext<RoleServer>) -> Caller {
         caller_of(context).with_access(self.shared.access.clone())
+    }
+
+    fn view(&self, context: &RequestContext<RoleServer>) -> ClientView {
+        ClientView {
+            shared: Arc::clone(&self.shared),
+            form: self.shared.reply_form(context),
+        }
     }
 
     fn credential(&self, context: &RequestContext<RoleServer>) -> RequestCredential {
@@ -380,9 +388,10 @@ impl ServerHandler for McpHandler {
             request_id = %caller.id,
             otel.name = format!("tools/call {}", request.name),
         );
+        let view = self.view(&context);
         // Boxed: the future of a tool call is large and would inflate the future of every request.
         let call = Box::pin(self.call(caller.clone(), request, context));
-        caller.run_in_trace(span, call).await
+        caller.run_in_trace(span, view.scope(call)).await
     }
 
     async fn get_task(
@@ -400,6 +409,7 @@ impl ServerHandler for McpHandler {
             )
             .await
         });
+        let work = self.view(&context).scope(work);
         entry.record(self.credential(&context).scope(work)).await
     }
 
@@ -491,6 +501,7 @@ impl ServerHandler for McpHandler {
     ) -> Result<ReadResourceResponse, ErrorData> {
         let entry = self.audit(&context, "resources/read", resource_target(&request.uri));
         let work = Box::pin(self.resource(&request.uri, &context));
+        let work = self.view(&context).scope(work);
         entry.record(self.credential(&context).scope(work)).await
     }
 
@@ -514,6 +525,7 @@ impl ServerHandler for McpHandler {
                     .await
                     .map_err(|denied| error_data(&denied))?
             });
+            let work = self.view(&context).scope(work);
             return entry.record(self.credential(&context).scope(work)).await;
         }
         // The SDK passes on every request that it cannot parse, including known methods with bad params. "Method not

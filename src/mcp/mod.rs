@@ -6,6 +6,7 @@
 mod agent_resources;
 mod approvals;
 mod audit;
+mod client_view;
 mod console;
 mod error;
 mod file_links;

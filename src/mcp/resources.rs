@@ -34,9 +34,7 @@ pub(super) fn output_uri(id: &ExecutionId) -> String {
 pub(super) fn output_link(execution: &Execution) -> Resource {
     Resource::new(output_uri(&execution.id), "console output")
         .with_title("Console output")
-        .with_description(
-            "All retained console output, in pages. execution_output also returns it.",
-        )
+        .with_description("All retained console output, in pages.")
         .with_mime_type("text/plain")
         .with_size(execution.reply.output_bytes)
 }

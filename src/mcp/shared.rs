@@ -58,8 +58,11 @@ impl Shared {
         let permissions =
             Permissions::of_caller(config, &caller.owner, caller.role, Allowlists::default());
         let offers = |tool: &str| self.tools.get(tool).is_some();
-        guide::summary(permissions.features(config), config.run.python.is_some())
-            + &guide::instructions(&config.run, offers, location)
+        let features = permissions.features(config);
+        let has_sessions = self.services.sessions.is_some();
+        guide::summary(features)
+            + &guide::command_limits(features)
+            + &guide::instructions(&config.run, has_sessions, offers, location)
     }
 
     /// The form of tool results that the request's URL or the settings choose.

@@ -27,6 +27,7 @@ mod limits;
 mod long_paths;
 mod maintenance;
 mod mcp;
+mod mcp_advice;
 mod mcp_js;
 mod mcp_servers;
 mod module_files;

@@ -69,7 +69,7 @@ hints! {
     /// A task is waiting in the session.
     CancelOrFork {
         http: "POST /api/tasks/{id}/cancel cancels the task; POST /api/sessions with `from` forks the session",
-        model: "task_get waits for the task, task_cancel cancels it, and session_fork makes a copy of the session for other work",
+        model: "wait for the task or use another session; task_get waits for it; task_cancel cancels it; session_fork makes a copy of the session for other work",
         person: "`mcp-v8 task cancel TASK` cancels the task; `mcp-v8 session fork SESSION NEW` forks the session",
     }
     /// A file was not found.
@@ -87,7 +87,7 @@ hints! {
     /// A template was not found.
     ListTemplates {
         http: "GET /api/templates lists the templates that you can use",
-        model: "the description of run_js lists the templates, if there are any; template_create makes one from a session",
+        model: "the tool descriptions list the templates, if there are any; template_create makes one from a session",
         person: "`mcp-v8 template list` shows the templates that you can use",
     }
     /// A heap was not found.
@@ -99,13 +99,13 @@ hints! {
     /// A heap is damaged.
     OpenEarlierHeap {
         http: "earlier heaps can still be opened: find one with GET /api/sessions/{name}/log, then reset or fork",
-        model: "earlier heaps can still be opened: find one with session_log, then reset or fork",
+        model: "earlier heaps can still be opened: find one with session_log, then pass it as `heap`",
         person: "earlier heaps can still be opened: find one with `mcp-v8 session log SESSION`, then reset or fork",
     }
     /// A heap does not fit in the node's memory.
     OpenSmallerHeap {
         http: "use a node with more memory, or find an earlier, smaller heap with GET /api/sessions/{name}/log",
-        model: "use a node with more memory, or find an earlier, smaller heap with session_log",
+        model: "an operator can give the node more memory; session_log lists earlier, smaller heaps",
         person: "use a node with more memory, or find an earlier, smaller heap with `mcp-v8 session log SESSION`",
     }
     /// The heap for a tag was not found.
@@ -120,6 +120,36 @@ hints! {
         model: "tag_list lists the tags",
         person: "`mcp-v8 tag list` lists the tags",
     }
+    /// A command's temporary files were discarded.
+    PersistTmp {
+        http: "create the session with `persist_tmp`",
+        model: "ask an operator to set `persist-tmp = true` in [commands]",
+        person: "create the session with `persist_tmp`",
+    }
+    /// A session began without Python.
+    StartWithPython {
+        http: "make the session's first run a Python one, or set `template` to \"python\" in the upload, run or request that creates the session",
+        model: "make the session's first run a Python one",
+        person: "make the session's first run a Python one, or set `template` to \"python\" in the upload, run or request that creates the session",
+    }
+    /// Python was sent as JavaScript to a node that runs Python.
+    RunAsPython {
+        http: "if this is Python, set `language` to `python`, or use the tool `run_python`",
+        model: "the code was parsed as JavaScript; if this is Python, use the tool `run_python`",
+        person: "if this is Python, set `language` to `python`, or use the tool `run_python`",
+    }
+    /// Python was sent as JavaScript to a node that runs commands.
+    RunPythonCommand {
+        http: "if this is Python, rewrite it in JavaScript, or run python3 through `bash` or node:child_process",
+        model: "if this is Python, rewrite it in JavaScript, or run python3 through node:child_process; `bash` can also run python3",
+        person: "if this is Python, rewrite it in JavaScript, or run python3 through `bash` or node:child_process",
+    }
+    /// A request exceeds the size limit.
+    SendLess {
+        http: "upload large data as a session file with PUT /api/sessions/{name}/files/{path}; an operator can raise --body-bytes-max",
+        model: "send large data in several calls; an operator can raise --body-bytes-max",
+        person: "upload large data as a session file with `mcp-v8 session cp`; an operator can raise --body-bytes-max",
+    }
     /// The node is not ready.
     NotReady {
         http: "nothing ran: retry in a moment; see /readyz for details",
@@ -133,6 +163,9 @@ hints! {
         person: "nothing ran: retry a little later; an operator can raise --runs-max and --queue-max",
     }
 }
+
+/// Follows advice that names a command of the CLI, which is not installed in the sandbox.
+const CLI_NOTE: &str = " (only the user or an operator can run `mcp-v8`)";
 
 /// Request fields, other than the limits, that have a CLI flag of the same name.
 const FLAGS: &[&str] = &[
@@ -155,10 +188,17 @@ fn flags() -> impl Iterator<Item = &'static str> {
 }
 
 impl Reader {
-    /// Words a hint for this reader. For a person, request fields in backticks become flags.
+    /// Words a hint, or a warning that ends with one, for this reader. For a person, request fields in backticks
+    /// become flags. A model learns that it cannot run the CLI.
     pub fn adapt_hint(self, hint: &str) -> String {
-        let known = Hint::ALL.iter().find(|known| known.http() == hint);
-        let mut words = known.map_or(hint, |it| it.for_reader(self)).to_owned();
+        let reworded = Hint::ALL.iter().find_map(|known| {
+            let start = hint.strip_suffix(known.http())?;
+            Some(format!("{start}{}", known.for_reader(self)))
+        });
+        let mut words = reworded.unwrap_or_else(|| hint.to_owned());
+        if self == Self::Model && words.contains("`mcp-v8 ") && !words.contains(CLI_NOTE) {
+            words.push_str(CLI_NOTE);
+        }
         if self == Self::Person {
             for field in flags() {
                 words = words.replace(&format!("`{field}`"), &flag(field));
@@ -202,6 +242,16 @@ mod tests {
                 assert!(!words.contains('/'), "{words}");
             }
         }
+    }
+
+    #[test]
+    fn models_get_only_advice_that_they_can_follow() {
+        let warning = format!("Write to the workspace, or {}", Hint::PersistTmp.http());
+        let adapted = Reader::Model.adapt_hint(&warning);
+        assert!(adapted.starts_with("Write to the workspace, or ask an operator"));
+        let adapted = Reader::Model.adapt_hint("run `mcp-v8 session migrate SESSION`");
+        assert!(adapted.ends_with(CLI_NOTE), "{adapted}");
+        assert_eq!(Reader::Model.adapt_hint(&adapted), adapted);
     }
 
     #[test]

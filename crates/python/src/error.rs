@@ -47,7 +47,9 @@ pub enum Error {
         version: String,
         reason: &'static str,
     },
-    #[error("{name:.100} is not allowed; ask the operator to add it to `packages` in [python]")]
+    #[error(
+        "{name:.100} is not allowed; ask the operator to add it to `packages` in [python] (--python-packages)"
+    )]
     Denied { name: String },
     #[error(
         "the package {name} has no module {module}; install the right package with `%pip install NAME`"

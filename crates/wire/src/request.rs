@@ -18,8 +18,7 @@ use sessions::{MalformedHeap, Target};
 use utoipa::ToSchema;
 
 /// The hint for a request body that exceeds the size limit.
-pub const LARGE_BODY_HINT: &str = "upload large data as a session file with PUT /api/sessions/{name}/files/{path}; an \
-                                 operator can raise --body-bytes-max";
+pub const LARGE_BODY_HINT: &str = common::hint::Hint::SendLess.http();
 
 with_shared_fields! {
     /// Code to run.

@@ -10,6 +10,7 @@ use serde_json::json;
 use super::arguments::Arguments;
 use super::definitions::{Definition, WAIT_MS_MAX, cursor_schema, input, integer_schema, tool};
 use super::{ToolError, reply, run_options};
+use crate::mcp::client_view;
 use crate::mcp::revocation::unless_revoked;
 
 const LIST_DEFAULT: u64 = 20;
@@ -202,11 +203,14 @@ async fn wait_for(agents: &Agents, caller: &Caller, agent: Agent, wait: Duration
 
 fn next_step(agent: &Agent) -> String {
     let id = &agent.agent_id;
+    let resources = format!("The resources agent://{id}/diff, /report and /log show its work.");
     match agent.status {
-        AgentStatus::Running => "Call agent_get with `wait_ms` to wait for it.".to_owned(),
-        _ => format!(
-            "agent_send continues it. The resources agent://{id}/diff, /report and /log show its work."
-        ),
+        AgentStatus::Running if client_view::offers("agent_get") => {
+            "Call agent_get with `wait_ms` to wait for it.".to_owned()
+        }
+        AgentStatus::Running => resources,
+        _ if client_view::offers("agent_send") => format!("agent_send continues it. {resources}"),
+        _ => resources,
     }
 }
 

@@ -8,7 +8,7 @@ use runs::run::ExecutionId;
 use runs::workspace::{FileContents, RunAttachments};
 use sessions::Position;
 
-use crate::mcp::{file_links, resources};
+use crate::mcp::{client_view, file_links, resources};
 
 /// Maximum number of files that one reply links to.
 const LINKS_MAX: usize = 20;
@@ -61,8 +61,12 @@ fn file_resources(
     let heap = position.and_then(|position| position.heap);
     let returned = delivered.files.iter();
     let returned = returned.map(|(path, contents)| (path, contents.as_bytes().len() as u64));
+    // The text already lists the changed files, and a model can ask for a link with `return_files`.
+    let links_changed_files = !client_view::reads_only_text();
     let written = delivered.written.sizes.iter().filter(|(path, _)| {
-        !delivered.files.contains_key(*path) && !delivered.oversized.contains_key(*path)
+        links_changed_files
+            && !delivered.files.contains_key(*path)
+            && !delivered.oversized.contains_key(*path)
     });
     let in_session = delivered
         .oversized

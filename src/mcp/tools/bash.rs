@@ -1,7 +1,7 @@
 //! The tool bash, which runs a shell script on a session's files.
 
-use agents::code_tool::Features;
-use common::config::CommandsConfig;
+use agents::code_tool::{Features, reachable_hosts};
+use common::config::{CommandsConfig, NetConfig};
 use rmcp::model::CallToolResult;
 use runs::run::{ExecutionRequest, Language, LimitOverrides, RunOptions, ScriptOptions};
 use serde_json::json;
@@ -17,7 +17,7 @@ pub(super) fn definition(config: &CommandsConfig, features: Features<'_>) -> Def
     let has_sessions = features.has_sessions;
     let tmp = match (has_sessions, config.persist_tmp) {
         (true, true) => ", /tmp and the home directory",
-        (true, false) => "; /tmp starts empty unless the session was created with persist_tmp",
+        (true, false) => "; by default, /tmp starts empty",
         (false, _) => "; /tmp starts empty",
     };
     let mut description = format!(
@@ -25,15 +25,22 @@ pub(super) fn definition(config: &CommandsConfig, features: Features<'_>) -> Def
          {} All processes end with the command.",
         config.describe_mounts()
     );
+    let code_tool = ["run_js", "run_python"]
+        .into_iter()
+        .filter(|tool| *tool == "run_js" || features.has_python)
+        .find(|tool| features.offers(tool));
     if features.mounts.iter().any(|mount| {
         config
             .mounts
             .iter()
             .all(|visible| visible.name != mount.name)
     }) {
-        description.push_str(
-            " To use a file of a mount that only run_js sees, copy it to /workspace there first.",
-        );
+        description.push_str(" The other mounts need --commands-mounts.");
+        if let Some(tool) = code_tool.filter(|_| has_sessions) {
+            description.push_str(&format!(
+                " Without it, copy files to /workspace with {tool}; copying them back applies no deletions."
+            ));
+        }
     }
     let mut properties = json!({
         "command": { "type": "string" },
@@ -43,20 +50,33 @@ pub(super) fn definition(config: &CommandsConfig, features: Features<'_>) -> Def
         "separate_output": { "type": "boolean", "description": "Return stdout and stderr separately" },
         "return_files": { "type": "array", "items": { "type": "string" }, "description": "Paths to return as links" },
         "timeout_ms": integer_schema(config.timeout.as_millis() as u64, config.timeout_max.as_millis() as u64),
+        "output_bytes": { "type": "integer" },
     });
     if has_sessions {
-        description.push_str(
-            " In a session, files (shared with run_js), the working directory and exported variables persist, also \
-             after a non-zero exit code. A command that times out changes nothing.",
-        );
+        let exception = if config.has_writable_mount() {
+            " outside the mounts"
+        } else {
+            ""
+        };
+        let sharing = code_tool.map(|tool| format!(" (shared with {tool})"));
+        description.push_str(&format!(
+            " In a session, files{}, the working directory and exported variables persist, also after a non-zero exit \
+             code. A command that times out changes nothing{exception}.",
+            sharing.unwrap_or_default()
+        ));
         properties["session"] = json!({ "type": "string" });
     }
     if config.allow_net.is_empty() {
-        description.push_str(" There is no network except localhost.");
+        description.push_str(" There is no network except localhost without --commands-allow-net.");
     } else {
-        description.push_str(
-            " Only the hosts that the operator allows are reachable, through HTTPS_PROXY.",
-        );
+        let net = NetConfig {
+            rules: config.net_rules(),
+            ..NetConfig::default()
+        };
+        description.push_str(&format!(
+            " Through HTTPS_PROXY, commands can reach {}.",
+            reachable_hosts(&net).unwrap_or_default()
+        ));
     }
     let input = input(properties, &["command"]);
     tool::<ExecutionBody>("bash", "Run a shell command", description, input)
@@ -72,6 +92,7 @@ pub(super) async fn call(
     let session = arguments.text("session")?;
     let template = arguments.text("template")?;
     let timeout_ms = arguments.number("timeout_ms")?;
+    let output_bytes = arguments.number("output_bytes")?;
     let wait_ms = arguments.number_up_to("wait_ms", WAIT_MS_MAX)?;
     let idempotency_key = arguments.text("idempotency_key")?;
     let files = run::files(&mut arguments)?;
@@ -96,6 +117,7 @@ pub(super) async fn call(
         template,
         options: RunOptions::from(LimitOverrides {
             timeout_ms,
+            output_bytes,
             ..LimitOverrides::default()
         }),
         idempotency_key,

@@ -59,6 +59,17 @@ pub(in crate::mcp) fn all(config: &RunConfig, features: Features<'_>) -> Vec<Def
     }
     tools.extend(tasks::definitions(config, features));
     tools.extend(tags::definitions());
+    if !features.offers("execution_get") {
+        let runners = tools.iter_mut().map(|definition| &mut definition.tool);
+        for tool in runners.filter(|tool| matches!(&*tool.name, "run_js" | super::python::NAME)) {
+            // No tool could fetch the result of a call that has stopped waiting.
+            if let Some(Value::Object(properties)) =
+                Arc::make_mut(&mut tool.input_schema).get_mut("properties")
+            {
+                properties.shift_remove("wait_ms");
+            }
+        }
+    }
     tools
 }
 
@@ -75,7 +86,7 @@ fn execution_tools(config: &RunConfig, features: Features<'_>) -> Vec<Definition
         tool::<ExecutionBody>(
             "execution_start",
             "Start JavaScript in the background",
-            guide::execution_start_description(config),
+            guide::execution_start_description(config, features),
             input(start_properties(config, has_sessions), &["code"]),
         ),
         tool::<ExecutionBody>(

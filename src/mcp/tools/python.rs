@@ -23,6 +23,14 @@ pub(super) fn definition(config: &RunConfig, features: Features<'_>) -> Definiti
         "timeout_ms": integer_schema(defaults.timeout_ms, config.limits.timeout_ms.max),
         "memory_mb": integer_schema(defaults.memory_mb, config.limits.memory_mb.max),
     });
+    if !features.offers("run_js") {
+        // Hints name these limits, which the model otherwise learns from the schema of run_js.
+        for (name, _) in config.limits.each() {
+            if properties.get(name).is_none() {
+                properties[name] = json!({ "type": "integer" });
+            }
+        }
+    }
     if features.has_sessions {
         properties["session"] = json!({ "type": "string" });
         properties["heap"] = json!({ "type": "string" });

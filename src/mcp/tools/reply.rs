@@ -14,7 +14,7 @@ use serde_json::value::RawValue;
 use wire::{ChangedFileBody, ExecutionBody};
 
 use super::attachments;
-use crate::mcp::{replies, resources};
+use crate::mcp::{client_view, replies, resources};
 
 /// Maximum size of a result or output in the structured content. Many clients give the model the structured content
 /// instead of the text, so it needs a limit too.
@@ -31,13 +31,21 @@ pub(super) fn of_run(execution: Execution) -> CallToolResult {
 /// Builds the reply to a call that fetched an execution. It is a success even if the execution failed.
 pub(super) fn of_execution(mut execution: Execution) -> CallToolResult {
     let id = execution.id;
+    client_view::adapt_advice(&mut execution.reply);
     let mut text = ReplyText::of(&execution.reply);
     let pending = (!execution.reply.status.is_final()).then(|| {
-        format!(
-            "Execution {id} is {}. Get the result with execution_get (pass wait_ms to wait for it), or stop it with \
-             execution_cancel.",
-            execution.reply.status.as_str(),
-        )
+        let source = if client_view::offers("execution_get") {
+            "execution_get (pass wait_ms to wait for it)".to_owned()
+        } else {
+            format!("resources/read {}", resources::execution_uri(&id))
+        };
+        let stop = if client_view::offers("execution_cancel") {
+            ", or stop it with execution_cancel"
+        } else {
+            ""
+        };
+        let status = execution.reply.status.as_str();
+        format!("Execution {id} is {status}. Get the result with {source}{stop}.")
     });
     if let Some(pending) = &pending {
         format!("{pending}\n\n{}", text.text)

@@ -14,6 +14,7 @@ use wire::{
 use super::arguments::{ArgumentError, Arguments};
 use super::definitions::{Definition, cursor_schema, input, integer_schema, tool};
 use super::{ToolError, reply};
+use crate::mcp::client_view;
 
 const LIST_DEFAULT: u64 = 20;
 const LIST_MAX: u64 = 1000;
@@ -286,7 +287,12 @@ fn session_reply(verb: &str, body: SessionBody) -> Result<CallToolResult, ToolEr
         text.push_str(&format!(", heap {heap}"));
     }
     let advice = body.left.as_ref().map(|left| {
-        format!("Its previous heap was {left}; pass it to session_fork or session_reset to restore that state.")
+        match client_view::any_offered(&["session_fork", "session_reset"]) {
+            Some(tools) => {
+                format!("Its previous heap was {left}; pass it to {tools} to restore that state.")
+            }
+            None => format!("Its previous heap was {left}."),
+        }
     });
     if let Some(advice) = &advice {
         text.extend(["\n", advice]);

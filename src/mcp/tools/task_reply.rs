@@ -13,6 +13,7 @@ use tasks::{Task, TaskStatus};
 use wire::TaskBody;
 
 use super::{attachments, reply};
+use crate::mcp::client_view;
 
 /// Maximum bytes of each long field in the structured content.
 const STRUCTURED_BYTES_MAX: usize = 32 << 10;
@@ -52,6 +53,7 @@ fn position(task: &Task) -> Option<Position> {
 
 /// Builds the reply to a call that created, fetched, cancelled or signalled a task.
 pub(in crate::mcp) fn of_task(mut task: Task) -> CallToolResult {
+    task.report.iter_mut().for_each(client_view::adapt_advice);
     let report_text = task.report.as_ref().map(ReplyText::of).unwrap_or_default();
     let position = position(&task);
     let mut blocks = Vec::new();
@@ -69,7 +71,7 @@ pub(in crate::mcp) fn of_task(mut task: Task) -> CallToolResult {
     }
     let mut body = TaskBody::from(task);
     let http = format!("GET /api/tasks/{}", body.task_id);
-    let whole = || format!("get the full text with {http}");
+    let whole = || format!("the user can get the full text with {http}");
     let mut text = task_text(&body);
     // The state of an unfinished task says how to continue.
     let mut notes =
@@ -115,16 +117,33 @@ pub(in crate::mcp) fn of_task(mut task: Task) -> CallToolResult {
     result
 }
 
+/// What the client can do about a task that has not finished.
+fn next_steps() -> &'static str {
+    match (
+        client_view::offers("task_get"),
+        client_view::offers("task_cancel"),
+    ) {
+        (true, true) => {
+            " Get the result with task_get (pass wait_ms to wait for it), or stop it with task_cancel."
+        }
+        (true, false) => " Get the result with task_get (pass wait_ms to wait for it).",
+        (false, true) => " The user can follow it in the console. Stop it with task_cancel.",
+        (false, false) => " The user can follow or stop it in the console.",
+    }
+}
+
 /// Renders the state of a task, without its report.
 fn task_text(task: &TaskBody) -> String {
     let mut text = format!("Task {}: {}.", task.task_id, task.status.as_str());
     match (&task.cron, task.status) {
         (Some(cron), TaskStatus::Scheduled) => {
-            text.push_str(&format!(" It creates a task on the schedule {cron:?}, next at {}.", task.run_at));
+            text.push_str(&format!(
+                " It creates a task on the schedule {cron:?}, next at {}.",
+                task.run_at
+            ));
         }
         (Some(_), _) => text.push_str(" It creates no more tasks."),
-        (None, status) if !status.is_final() => text
-            .push_str(" Get the result with task_get (pass wait_ms to wait for it), or stop it with task_cancel."),
+        (None, status) if !status.is_final() => text.push_str(next_steps()),
         (None, _) => {}
     }
     for line in task.waiting.iter().flat_map(|it| it.lines()) {

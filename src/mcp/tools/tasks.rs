@@ -26,6 +26,16 @@ pub(super) fn definitions(config: &RunConfig, features: Features<'_>) -> Vec<Def
         true => "Tasks survive server restarts",
         false => "Tasks last only as long as this server runs",
     };
+    let other_arguments = if features.offers("run_js") {
+        " Other arguments are as for run_js."
+    } else {
+        ""
+    };
+    let question_source = if features.offers("task_get") {
+        " from task_get"
+    } else {
+        ""
+    };
     let id = || json!({ "type": "string" });
     vec![
         tool::<TaskBody>(
@@ -33,7 +43,7 @@ pub(super) fn definitions(config: &RunConfig, features: Features<'_>) -> Vec<Def
             "Create a task",
             format!(
                 "Runs code as a background task: now, later (`delay_ms`, `run_at`) or on a schedule (`cron`). \
-                 {durability}. Other arguments are as for run_js. The \
+                 {durability}.{other_arguments} The \
                  code can wait for days: `await sleep(\"3d\")`, `await signal(name, {{question, schema, timeout}})`."
             ),
             input(properties(config, features.has_sessions), &["code"]),
@@ -70,7 +80,9 @@ pub(super) fn definitions(config: &RunConfig, features: Features<'_>) -> Vec<Def
         tool::<TaskBody>(
             "task_signal",
             "Send a signal to a task",
-            "Resolves the task's `await signal(name)` with `value`. `question` is a question id from task_get.",
+            format!(
+                "Resolves the task's `await signal(name)` with `value`. `question` is a question id{question_source}."
+            ),
             input(
                 json!({ "task_id": id(), "name": id(), "value": {}, "question": id() }),
                 &["task_id", "name"],

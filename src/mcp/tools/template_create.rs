@@ -8,6 +8,7 @@ use service::Services;
 use super::arguments::{ArgumentError, Arguments};
 use super::definitions::{Definition, input, tool};
 use super::{ToolError, reply};
+use crate::mcp::client_view;
 
 pub(super) const NAME: &str = "template_create";
 
@@ -55,8 +56,9 @@ pub(super) async fn call(
             }),
             other => ToolError::from(other),
         })?;
-    let text = format!(
-        "Template {name} was created. Pass \"template\": {name:?} to run_js to start from it."
-    );
+    let mut text = format!("Template {name} was created.");
+    if let Some(tools) = client_view::any_offered(&["run_js", "run_python", "bash"]) {
+        text += &format!(" Pass \"template\": {name:?} to {tools} to start from it.");
+    }
     Ok(reply::with_notes(text.clone(), &template, [text]))
 }

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::http::{StatusCode, header};
 use axum::response::Response;
+use common::hint::Reader;
 use common::util::{json_text, text};
 use rmcp::model::{ErrorData, JsonRpcError, RequestId};
 use serde::Deserialize;
@@ -71,7 +72,8 @@ pub(in crate::mcp) fn cancelled_id(body: &[u8]) -> Option<RequestId> {
 pub(super) async fn read_utf8_body(body: Body, bytes_max: usize) -> Result<Bytes, Box<Response>> {
     let body = to_bytes(body, bytes_max).await.map_err(|_| {
         let message = format!(
-            "the body is incomplete or exceeds this server's limit of {bytes_max} bytes: {LARGE_BODY_HINT}"
+            "the body is incomplete or exceeds this server's limit of {bytes_max} bytes: {}",
+            Reader::Model.adapt_hint(LARGE_BODY_HINT)
         );
         let error = ErrorData::invalid_request(message, None);
         Box::new(error_reply(StatusCode::PAYLOAD_TOO_LARGE, None, error))

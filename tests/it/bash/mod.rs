@@ -1,5 +1,6 @@
 //! Tests of `bash` runs and of the files that commands share with JavaScript. They need bubblewrap, Python and Node.js.
 
+mod access_warnings;
 mod checkouts;
 mod databases;
 mod failures;

@@ -70,6 +70,14 @@ async fn code_calls_and_searches_tools() {
         "{text}"
     );
 
+    let search = json!({"name": "tools_search", "arguments": {"query": "shop", "limit": 1}});
+    let found = mcp(&shop, "tools/call", search).await;
+    let text = found["content"][0]["text"].as_str().expect("text");
+    assert!(text.contains(" more match: "), "{text}");
+    for name in ["shop.read_item", "shop.pay", "shop.hang"] {
+        assert!(text.contains(name), "{name}: {text}");
+    }
+
     // An older engine lacks the globals in the same way.
     let reply = shop
         .post(

@@ -12,6 +12,8 @@ struct Wording<'a> {
     inputs: &'a str,
     search: &'a str,
     state: &'a str,
+    /// Who can reach a `node:http` server after its run.
+    server_lifetime: &'a str,
     other_file_results: &'a str,
     limits: String,
 }
@@ -26,8 +28,13 @@ pub fn run_js_description(config: &RunConfig, features: Features<'_>) -> String 
     let limits = limits(config, &LimitOverrides::default());
     let wording = Wording {
         inputs: " Pass data as `input` or `files`.",
-        search: "tools_search",
+        search: features.search_or(SEARCH_IN_CODE),
         state,
+        server_lifetime: if features.has_sessions {
+            "; in a session, they last for later runs"
+        } else {
+            ""
+        },
         other_file_results: " or use `return_files`",
         limits: format!("The default limits are {limits} (`timeout_ms`, `heap_mb`)."),
     };
@@ -50,6 +57,11 @@ pub(super) fn code_only_description(
         inputs: "",
         search: SEARCH_IN_CODE,
         state,
+        server_lifetime: if has_session {
+            "; they last between calls"
+        } else {
+            ""
+        },
         other_file_results: "",
         limits: format!("The limits are {}.", limits(config, overrides)),
     };
@@ -61,6 +73,7 @@ fn describe(features: Features<'_>, wording: Wording<'_>) -> String {
         inputs,
         search,
         state,
+        server_lifetime,
         other_file_results,
         limits,
     } = wording;
@@ -70,7 +83,7 @@ fn describe(features: Features<'_>, wording: Wording<'_>) -> String {
     let mounts = mount_access(features.mounts);
     let packages = package_access(features.packages);
     let processes = if features.commands.is_some() {
-        "There is no DOM or canvas. node:child_process works."
+        "There is no DOM or canvas. node:child_process works, but commands cannot reach those servers."
     } else {
         "There is no DOM, canvas or child process."
     };
@@ -78,7 +91,7 @@ fn describe(features: Features<'_>, wording: Wording<'_>) -> String {
         "Runs JavaScript or TypeScript (types are stripped, not checked) and returns the value of the last expression \
          and the console output. Top-level `await` and `return` work.{inputs}\n\
          {tools}Files: node:fs works in /workspace, the working directory. {mounts} {state}\n\
-         Network: {network}. A run can reach its own node:http servers at localhost.{secrets}\n\
+         Network: {network}. Code can reach its own node:http servers at localhost{server_lifetime}.{secrets}\n\
          Modules: `import` and `require` load Node.js built-in modules, including node:sqlite and node:test (run test \
          files with `run({{files}})`); {packages}. Web APIs such as streams, crypto.subtle, WebAssembly and Intl are \
          available. {processes}\n\

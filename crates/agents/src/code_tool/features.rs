@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use common::caller::{Owner, Role};
 use common::config::{
-    CommandsConfig, Config, HostEntry, Hosts, Mount, NetConfig, NetRule, SecretConfig, ServerConfig,
+    CommandsConfig, Config, HostEntry, Hosts, McpConfig, Mount, NetConfig, NetRule, SecretConfig,
+    ServerConfig,
 };
 use runs::run::Allowlists;
 use runs::tools;
@@ -21,6 +22,8 @@ pub(super) const SEARCH_IN_CODE: &str = "`await searchTools(\"words\")`";
 pub struct Features<'a> {
     /// Whether sessions are enabled.
     pub has_sessions: bool,
+    /// Whether Python is enabled.
+    pub has_python: bool,
     /// Whether stored data survives a restart.
     pub is_persistent: bool,
     /// The hosts that `fetch` can reach, as listed by [`reachable_hosts`], or `None` if no host is allowed.
@@ -35,6 +38,8 @@ pub struct Features<'a> {
     pub commands: Option<&'a CommandsConfig>,
     /// The other MCP servers that code can call. Descriptions show only their names.
     pub servers: &'a [Arc<ServerConfig>],
+    /// The settings that limit the MCP tools, or `None` if there is no limit.
+    pub mcp: Option<&'a McpConfig>,
 }
 
 impl Default for Features<'_> {
@@ -42,6 +47,7 @@ impl Default for Features<'_> {
     fn default() -> Self {
         Self {
             has_sessions: true,
+            has_python: false,
             is_persistent: true,
             hosts: None,
             packages: None,
@@ -49,11 +55,26 @@ impl Default for Features<'_> {
             secrets: &[],
             commands: None,
             servers: &[],
+            mcp: None,
         }
     }
 }
 
 impl Features<'_> {
+    /// Whether `--mcp-tools` admits a tool, so that another tool's description may name it.
+    pub fn offers(self, tool: &str) -> bool {
+        self.mcp.is_none_or(|mcp| mcp.offers(tool))
+    }
+
+    /// How an MCP client finds the signatures of tools: with `tools_search`, or else with `in_code`.
+    pub(super) fn search_or(self, in_code: &'static str) -> &'static str {
+        if self.offers("tools_search") {
+            "tools_search"
+        } else {
+            in_code
+        }
+    }
+
     /// Describes the packages, mounts, secrets and MCP servers on one line, for an agent's system prompt.
     pub(crate) fn summary(self) -> String {
         let text = format!(
@@ -118,6 +139,8 @@ impl Permissions {
             secrets: &config.net.secrets,
             commands: config.commands.as_ref().filter(|_| self.may_run_commands),
             servers: &self.servers,
+            has_python: config.run.python.is_some(),
+            mcp: Some(&config.mcp),
             ..Features::default()
         }
     }

@@ -27,7 +27,7 @@ pub fn run_python_description(
     let access = if has_run_js {
         format!("{SAME_AS_RUN_JS} So are the arguments.")
     } else {
-        access(features, "tools_search")
+        access(features, features.search_or(SEARCH_IN_PYTHON))
             + "\nThe argument `input` is the global `input`, and `files` maps paths to text."
     };
     format!("{} {state}\n{access}", introduction(config))
@@ -67,7 +67,14 @@ fn introduction(config: &RunConfig) -> String {
     let packages = config.python.iter().flat_map(|python| {
         let preloaded = python.packages.preloaded.iter();
         let names = preloaded.map(|package| package.name.clone());
-        names.chain(python.packages.on_demand_entries())
+        let entries = names.chain(python.packages.on_demand_entries());
+        entries.map(|entry| {
+            if entry == "*" {
+                "any pure-Python package".to_owned()
+            } else {
+                entry
+            }
+        })
     });
     let modules = std::iter::once("the standard library".to_owned()).chain(packages);
     format!(

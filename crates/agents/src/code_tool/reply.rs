@@ -369,7 +369,8 @@ fn warnings(reply: &StoredReply) -> Vec<String> {
         .and_then(|attachments| discarded_warning(&attachments.discarded))
         .map(|warning| warning + "; or else return `new File([data], name)`");
     let all = reply.warnings.iter().chain(&discarded);
-    all.map(|warning| format!("Warning: {warning}")).collect()
+    all.map(|warning| format!("Warning: {}", Reader::Model.adapt_hint(warning)))
+        .collect()
 }
 
 /// Renders an error as a console would, with its properties and causes.

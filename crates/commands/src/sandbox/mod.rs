@@ -5,7 +5,7 @@
 //! * `temporary`: `/tmp` and the home directory. `package_managers`: defaults for npm and its relatives.
 //! * `watchdog`, built on `cgroup`, `processes` and `disk`: the limits.
 //! * `kept`: a sandbox that outlives its commands.
-//! * `proxy`: the only way out of the network namespace.
+//! * `proxy`: the only way out of the network namespace. `network_meter`: the attempts that bypass it.
 //! * `verify`: the attempts of `mcp-v8 sandbox`. `toolchains`: the survey of `mcp-v8 doctor`.
 
 mod cgroup;
@@ -15,6 +15,7 @@ mod etc;
 mod kept;
 mod launch;
 mod layout;
+mod network_meter;
 mod package_managers;
 mod processes;
 mod proxy;
@@ -47,6 +48,7 @@ use self::launch::InitStreams;
 pub(crate) use self::layout::HOME;
 use self::layout::Layout;
 pub use self::layout::has_program;
+pub use self::network_meter::NetworkFailures;
 use self::package_managers::PackageManagers;
 pub(crate) use self::package_managers::is_tool_cache;
 pub use self::processes::ProcessInfo;

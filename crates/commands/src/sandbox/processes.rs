@@ -310,7 +310,7 @@ impl ProcessTable {
         Some(String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    fn open(&self, path: &str) -> Option<OwnedFd> {
+    pub fn open(&self, path: &str) -> Option<OwnedFd> {
         let flags = OFlags::RDONLY | OFlags::CLOEXEC;
         openat(&self.directory, path, flags, Mode::empty()).ok()
     }

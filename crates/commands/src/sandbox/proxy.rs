@@ -202,7 +202,7 @@ impl Proxy {
             Failure::new(FailureCode::NetworkDenied, message)
         };
         let permit = self.policy.permit(to, Method::CONNECT.as_str(), "/").map_err(|_| {
-            denied("it must be in `allow-net` of [commands] or in [commands.net.NAME], and in any `allow_net` of the session or request")
+            denied("it must be in --commands-allow-net, in `allow-net` of [commands] or in [commands.net.NAME], and in any `allow_net` of the session or request")
         })?;
         let node_policy = self.egress.policy(std::iter::empty());
         let Some(node_policy) = node_policy

@@ -18,6 +18,7 @@ use super::cgroup::{Cgroup, Freezer};
 use super::disk::DiskMeter;
 use super::error::SpawnError;
 use super::launch::{self, InitStreams, Launched, Streams};
+use super::network_meter::{NetworkFailures, NetworkMeter};
 use super::processes::ProcessTable;
 use super::proxy::Proxy;
 use super::types::{CommandSpec, Exit, Finished};
@@ -41,6 +42,7 @@ pub struct RunningCommand {
     control: Arc<Control>,
     exit: watch::Receiver<Option<Exit>>,
     proxy: Option<Arc<Proxy>>,
+    network: NetworkMeter,
     /// `None` for a command in a kept sandbox, which belongs to that sandbox's first process.
     ownership: Option<Ownership>,
 }
@@ -78,6 +80,7 @@ struct Handles {
     control: KillOnDrop,
     streams: Streams,
     listener: Option<OwnedFd>,
+    network: NetworkMeter,
     exit: watch::Receiver<Option<Exit>>,
 }
 
@@ -120,6 +123,7 @@ impl RunningCommand {
                 .transpose()?,
             control: Arc::clone(&handles.control.0),
             exit: handles.exit,
+            network: handles.network,
             proxy,
             ownership: Some(Ownership {
                 _processes: handles.control,
@@ -138,6 +142,7 @@ impl RunningCommand {
             control: self.control(),
             exit,
             proxy: self.proxy.clone(),
+            network: NetworkMeter::start(&self.control.processes),
             ownership: None,
         }
     }
@@ -185,6 +190,19 @@ impl RunningCommand {
         ports
             .filter(|port| *port != super::proxy::PORT && !except.contains(port))
             .min()
+    }
+
+    /// The command's failed attempts to use the network without the proxy.
+    pub fn network_failures(&self) -> NetworkFailures {
+        self.network.failures()
+    }
+
+    /// Why the proxy has refused connections so far.
+    pub fn denied_connections(&self) -> Vec<String> {
+        self.proxy
+            .as_deref()
+            .map(Proxy::denials)
+            .unwrap_or_default()
     }
 
     /// The CPU time of all processes, as last measured. A kept sandbox counts that of its commands itself.
@@ -264,6 +282,7 @@ fn supervise(
         cpu_micros: AtomicU64::new(0),
         discarded_paths: OnceLock::new(),
     });
+    let network = NetworkMeter::start(&control.processes);
     let mut watchdog = Watchdog::new(limits, cgroup.as_ref(), &control.processes, &scratch, disk);
     if !control.wait_until_executing()? && !launch::was_executed(&status) {
         return Err(launch::failure(spec, streams.stderr));
@@ -273,6 +292,7 @@ fn supervise(
         control: KillOnDrop(Arc::clone(&control)),
         streams,
         listener,
+        network,
         exit,
     };
     if let Some(sender) = sender.take() {

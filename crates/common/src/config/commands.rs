@@ -29,7 +29,7 @@ pub struct CommandsTable {
     read_only_paths: Vec<PathBuf>,
     /// Environment variables of every command. All users of commands can read them.
     env: BTreeMap<String, String>,
-    /// The names of the `--mount` directories that commands see under `/mnt`.
+    /// The names of the `--mount` directories that commands see under `/mnt`. `--commands-mounts` replaces it.
     mounts: Vec<String>,
     /// Names of directories that stay in the checkout and are never committed. Default: `["__pycache__"]`.
     caches: Option<Vec<String>>,
@@ -38,7 +38,7 @@ pub struct CommandsTable {
     persist_tmp: bool,
     /// Maximum total size of the node's idle checkouts, in MiB. Default: 4096.
     checkout_cache_mb: Option<u64>,
-    /// The hosts that commands can reach, in the syntax of `--allow-net`.
+    /// The hosts that commands can reach, in the syntax of `--allow-net`. `--commands-allow-net` replaces it.
     allow_net: Vec<String>,
     /// Further hosts, by the name of a rule.
     net: BTreeMap<String, CommandRuleTable>,
@@ -165,6 +165,17 @@ pub enum CommandsError {
         /// What a valid entry looks like.
         remedy: &'static str,
     },
+    /// An entry of `--commands-mounts` names no mount.
+    #[error(
+        "--commands-mounts has the invalid entry {name:?}: use the name of a directory that --mount defines"
+    )]
+    MountFlag {
+        /// The entry.
+        name: String,
+    },
+    /// An entry of `--commands-allow-net` is invalid.
+    #[error("--commands-allow-net is not valid: {0}")]
+    HostFlag(HostError),
     /// An entry of `allow-net` is invalid.
     #[error("`allow-net` of [commands] is not valid: {0}")]
     Host(#[from] HostError),
@@ -193,7 +204,7 @@ impl CommandsConfig {
         secrets: &[SecretConfig],
     ) -> Result<Option<Self>, CommandsError> {
         let table = settings.commands.clone().unwrap_or_default();
-        let mut config = table.validate(workspace)?;
+        let mut config = table.with_flags(settings, workspace)?.validate(workspace)?;
         let secret_files = secrets.iter().filter_map(|secret| match &secret.source {
             SecretSource::File(path) => Some(path),
             SecretSource::Env(_) | SecretSource::Value(_) => None,
@@ -246,6 +257,30 @@ impl CommandsConfig {
 }
 
 impl CommandsTable {
+    /// Replaces the keys whose flags are set. The flags are checked here, so that an error names the flag.
+    fn with_flags(
+        mut self,
+        settings: &Settings,
+        workspace: &WorkspaceConfig,
+    ) -> Result<Self, CommandsError> {
+        let entries = |list: &[String]| -> Vec<String> {
+            let trimmed = list.iter().map(|entry| entry.trim().to_owned());
+            trimmed.filter(|entry| !entry.is_empty()).collect()
+        };
+        if let Some(names) = &settings.commands_mounts {
+            self.mounts = entries(names);
+            let is_defined = |name: &str| workspace.mounts.iter().any(|mount| mount.name == name);
+            if let Some(name) = self.mounts.iter().find(|name| !is_defined(name)) {
+                return Err(CommandsError::MountFlag { name: name.clone() });
+            }
+        }
+        if let Some(hosts) = &settings.commands_allow_net {
+            self.allow_net = entries(hosts);
+            HostEntry::list(&self.allow_net).map_err(CommandsError::HostFlag)?;
+        }
+        Ok(self)
+    }
+
     fn validate(self, workspace: &WorkspaceConfig) -> Result<CommandsConfig, CommandsError> {
         self.check_entries()?;
         let timeout_secs = self.timeout_secs.unwrap_or(120);

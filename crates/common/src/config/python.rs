@@ -23,7 +23,7 @@ pub struct PythonTable {
     /// Whether this table turns Python on. `--python` overrides it. Default: true.
     enabled: Option<bool>,
     /// The packages that code may import, with their dependencies: requirements such as `rich>=14` or `httpx[http2]`,
-    /// prefixes such as `acme-*`, `*` for all, and `@default` for the default set.
+    /// prefixes such as `acme-*`, `*` for all, and `@default` for the default set. `--python-packages` replaces it.
     packages: Option<Vec<String>>,
     /// A directory with Pyodide and its wheels, which replaces the download.
     runtime: Option<PathBuf>,
@@ -58,15 +58,19 @@ pub struct PythonConfig {
 pub enum PythonError {
     /// An entry of `packages` is invalid.
     #[error(
-        "`packages` in the [python] table: {0:?} is not valid; write entries such as requests, reportlab<5, \
+        "--python-packages or `packages` in the [python] table: {0:?} is not valid; write entries such as requests, reportlab<5, \
          httpx[http2], acme-*, * or @default"
     )]
     Package(String),
     /// Two entries of `packages` have the same name.
-    #[error("`packages` in the [python] table lists {0} twice; remove one entry")]
+    #[error(
+        "--python-packages or `packages` in the [python] table lists {0} twice; remove one entry"
+    )]
     Duplicate(String),
     /// `packages` is too long.
-    #[error("`packages` in the [python] table has more than {PACKAGES_MAX} entries; remove some")]
+    #[error(
+        "--python-packages or `packages` in the [python] table has more than {PACKAGES_MAX} entries; remove some"
+    )]
     TooManyPackages,
 }
 
@@ -79,7 +83,11 @@ impl PythonConfig {
             return Ok(None);
         }
         let table = table.cloned().unwrap_or_default();
-        let packages = match &table.packages {
+        let packages = match settings
+            .python_packages
+            .as_ref()
+            .or(table.packages.as_ref())
+        {
             Some(entries) => PythonPackages::parse(entries)?,
             None => PythonPackages::default_set(),
         };
@@ -160,6 +168,13 @@ mod tests {
         ] {
             assert_eq!(load(flag, file).unwrap().is_some(), is_on, "{file}");
         }
+    }
+
+    #[test]
+    fn the_flag_replaces_the_packages() {
+        let file = "python-packages = ['rich']\n[python]\npackages = ['httpx']";
+        let config = load(None, file).unwrap().unwrap();
+        assert_eq!(config.packages.preloaded_entries(), ["rich"]);
     }
 
     #[test]

@@ -156,7 +156,17 @@ impl IndexedTool {
 
     /// The tool's TypeScript signature, with its description as a comment.
     pub fn signature(&self) -> String {
-        signature::render(&self.expression(), &self.tool, self.fills_defaults())
+        self.signature_parts().text()
+    }
+
+    /// The signatures of several tools as one text, which declares a repeated type only once.
+    pub fn listing(tools: &[&Self]) -> String {
+        let signatures: Vec<_> = tools.iter().map(|tool| tool.signature_parts()).collect();
+        signature::listing(&signatures)
+    }
+
+    fn signature_parts(&self) -> signature::Signature {
+        signature::of_tool(&self.expression(), &self.tool, self.fills_defaults())
     }
 
     /// A server validates its arguments again, but a client's function may rely on every field that it requires.

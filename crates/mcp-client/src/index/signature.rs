@@ -13,10 +13,73 @@ const FIELD_DESCRIPTION_BYTES_MAX: usize = 300;
 const TYPE_BYTES_MAX: usize = 6000;
 const LEVELS: [usize; 4] = [8, 3, 2, 1];
 const ENUM_VALUES_MAX: usize = 50;
+/// A repeated type that is shorter than this is cheaper, or easier to read, without a name.
+const NAMED_TYPE_BYTES_MIN: usize = 80;
 
-/// Renders the signature of the function that code reaches through `expression`.
-pub(super) fn render(expression: &str, tool: &Tool, fills_defaults: bool) -> String {
-    let mut text = match comment(&tool.description, DESCRIPTION_BYTES_MAX) {
+/// A tool's signature, with its types apart so that they can be replaced by names.
+pub(super) struct Signature {
+    /// The comment and the function's name.
+    head: String,
+    /// The parameter's label and its type.
+    parameter: Option<(&'static str, String)>,
+    result: String,
+}
+
+impl Signature {
+    /// Renders the signature with its types spelled out.
+    pub fn text(&self) -> String {
+        self.text_with(&[])
+    }
+
+    /// `names` are pairs of a type and the name that replaces it.
+    fn text_with(&self, names: &[(&str, String)]) -> String {
+        let shown = |text: &str| {
+            let named = names.iter().find(|(named, _)| *named == text);
+            named.map_or(text, |(_, name)| name.as_str()).to_owned()
+        };
+        let parameter = self.parameter.as_ref();
+        let parameter = parameter.map(|(label, text)| format!("{label}: {}", shown(text)));
+        format!(
+            "{}({}): Promise<{}>",
+            self.head,
+            parameter.unwrap_or_default(),
+            shown(&self.result)
+        )
+    }
+
+    /// Each type, with the prefix of the name that it would get.
+    fn types(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let parameter = self.parameter.iter();
+        let parameter = parameter.map(|(_, text)| ("Args", text.as_str()));
+        parameter.chain([("Result", self.result.as_str())])
+    }
+}
+
+/// Renders signatures as paragraphs. A long type that several of them share is declared once, before them.
+pub(super) fn listing(signatures: &[Signature]) -> String {
+    let types: Vec<_> = signatures.iter().flat_map(Signature::types).collect();
+    let mut names: Vec<(&str, String)> = Vec::new();
+    for &(prefix, text) in &types {
+        if text.len() >= NAMED_TYPE_BYTES_MIN
+            && names.iter().all(|(named, _)| *named != text)
+            && types.iter().filter(|(_, other)| *other == text).count() > 1
+        {
+            names.push((text, format!("{prefix}{}", names.len() + 1)));
+        }
+    }
+    let declarations = names
+        .iter()
+        .map(|(text, name)| format!("type {name} = {text}"));
+    let functions = signatures
+        .iter()
+        .map(|signature| signature.text_with(&names));
+    let paragraphs: Vec<_> = declarations.chain(functions).collect();
+    paragraphs.join("\n\n")
+}
+
+/// Builds the signature of the function that code reaches through `expression`.
+pub(super) fn of_tool(expression: &str, tool: &Tool, fills_defaults: bool) -> Signature {
+    let mut head = match comment(&tool.description, DESCRIPTION_BYTES_MAX) {
         Some(comment) => format!("{comment}\n"),
         None => String::new(),
     };
@@ -36,19 +99,20 @@ pub(super) fn render(expression: &str, tool: &Tool, fills_defaults: bool) -> Str
         .get("additionalProperties")
         .is_some_and(|it| *it != false);
     let parameter = match (has_fields || takes_others, is_required) {
-        (_, true) => format!("args: {}", bounded_type(&input)),
-        (true, false) => format!("args?: {}", bounded_type(&input)),
-        (false, false) => String::new(),
+        (_, true) => Some(("args", bounded_type(&input))),
+        (true, false) => Some(("args?", bounded_type(&input))),
+        (false, false) => None,
     };
     let result = match &tool.output_schema {
         Some(schema) => bounded_type(&simplify(schema, |_| false).schema),
         None => "unknown".to_owned(),
     };
-    text.push_str(&format!(
-        "{}({parameter}): Promise<{result}>",
-        ellipsize_bytes(expression, 600)
-    ));
-    text
+    head.push_str(&ellipsize_bytes(expression, 600));
+    Signature {
+        head,
+        parameter,
+        result,
+    }
 }
 
 /// A comment on one line. The text cannot end the comment.
@@ -203,4 +267,29 @@ fn field_comment(schema: &Value) -> Option<String> {
         ));
     }
     comment(&text, usize::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listing_declares_a_repeated_type_once() {
+        let long = format!("{{ {} }}", "field: string; ".repeat(10));
+        let signature = |head: &str, result: &str| Signature {
+            head: head.to_owned(),
+            parameter: Some(("args", "{ id: number }".to_owned())),
+            result: result.to_owned(),
+        };
+        let signatures = [signature("a", &long), signature("b", &long)];
+        assert_eq!(
+            listing(&signatures),
+            format!(
+                "type Result1 = {long}\n\na(args: {{ id: number }}): Promise<Result1>\n\n\
+                 b(args: {{ id: number }}): Promise<Result1>"
+            )
+        );
+        assert_eq!(listing(&signatures[..1]), signatures[0].text());
+        assert!(signatures[0].text().contains(&long));
+    }
 }

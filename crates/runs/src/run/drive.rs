@@ -109,7 +109,7 @@ impl FinishGuard {
                 return Err(sessions::PythonError::OldEngine.into());
             }
             if done.has_loaded_python && self.record.context.could_use_python_template {
-                warnings.push(super::python::SLOW_START_WARNING.to_owned());
+                warnings.push(super::python::slow_start_warning());
             }
             if limits.is_python && done.python_glue_revision == 0 && !is_paused {
                 warnings.push(super::python::OLD_GLUE_WARNING.to_owned());

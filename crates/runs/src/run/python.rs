@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use common::config::{Bound, PerLimit, RunConfig};
+use common::hint::Hint;
 use common::util::json_text;
 use sessions::PythonError;
 
@@ -18,9 +19,13 @@ pub const PYTHON_SETUP_CODE: &str = "await __import__('_mcp_v8').warm_up()";
 const SETUP_TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// The warning for a run that had to load the interpreter, although the node has a template for that.
-pub(super) const SLOW_START_WARNING: &str = "this run had to load Python, which is slow and takes storage, because its \
-    session or template began without it. Next time, make the session's first run a Python one, or set `template` to \
-    \"python\" in the upload, run or request that creates the session";
+pub(super) fn slow_start_warning() -> String {
+    format!(
+        "this run had to load Python, which is slow and takes storage, because its session or template began without \
+         it. Next time, {}",
+        Hint::StartWithPython.http()
+    )
+}
 
 /// The warning for a heap whose glue has known faults. Neither an upgrade nor a replay replaces that glue.
 pub(super) const OLD_GLUE_WARNING: &str = "this session or its template began in mcp-v8 0.5.0 or earlier, whose Python can \

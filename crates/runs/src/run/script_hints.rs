@@ -1,6 +1,7 @@
 //! Hints for common script errors, most of which come from assuming Node, a browser or a function body.
 
 use common::error_code::ErrorCode;
+use common::hint::Hint;
 use worker_protocol::ScriptError;
 
 use super::StoredReply;
@@ -100,9 +101,9 @@ pub(super) fn add_python_hint(reply: &mut StoredReply, features_json: &str, has_
     }
     let features: serde_json::Value = serde_json::from_str(features_json).unwrap_or_default();
     let hint = if has_python {
-        "if this is Python, set `language` to `python`, or use the tool `run_python`"
+        Hint::RunAsPython.http()
     } else if features.get("commands").is_some() {
-        "if this is Python, rewrite it in JavaScript, or run python3 through `bash` or node:child_process"
+        Hint::RunPythonCommand.http()
     } else {
         "if this is Python, rewrite it: only JavaScript and TypeScript run here"
     };

@@ -136,9 +136,7 @@ async fn commit_run(
                 None => outcome::reply(ended.outcome, limits, &inner.config),
             };
             if record.context.could_use_python_template && workspace.has_opened_python() {
-                reply
-                    .warnings
-                    .push(super::python::SLOW_START_WARNING.to_owned());
+                reply.warnings.push(super::python::slow_start_warning());
             }
             return Ok(ExecutionEnd {
                 duration: Some(ended.duration),

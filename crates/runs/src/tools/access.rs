@@ -13,6 +13,9 @@ use mcp_client::{McpServers, ToolCaller};
 use tracing::Instrument as _;
 
 use super::{SEARCH_LIMIT_MAX, ToolMatch, ToolMatches, Tools, outcome};
+
+/// Maximum number of matches that a search names without their signatures.
+const OTHER_NAMES_MAX: usize = 200;
 use crate::client_tools::{CallTarget, ClientChannel, ClientTools};
 
 /// How long a list of all tools waits for a server. It is shorter than a run's default timeout.
@@ -277,18 +280,23 @@ impl ToolAccess {
         // The first search splits every description into words.
         let ranked = spawn_blocking(move || {
             let ranked = index::search(&tools, &query);
-            let best = ranked.iter().take(limit.min(SEARCH_LIMIT_MAX));
-            let best = best.map(|tool| ToolMatch {
+            let (best, others) = ranked.split_at(limit.min(SEARCH_LIMIT_MAX).min(ranked.len()));
+            let matches = best.iter().map(|tool| ToolMatch {
                 name: tool.full_name(),
                 signature: tool.signature(),
             });
-            (best.collect(), ranked.len())
+            let others = others.iter().take(OTHER_NAMES_MAX);
+            ToolMatches {
+                tools: matches.collect(),
+                total: ranked.len(),
+                warnings: Vec::new(),
+                listing: IndexedTool::listing(best),
+                other_names: others.map(|tool| tool.full_name()).collect(),
+            }
         });
-        let (tools, total) = ranked.await.unwrap_or_default();
         ToolMatches {
-            tools,
-            total,
             warnings,
+            ..ranked.await.unwrap_or_default()
         }
     }
 }

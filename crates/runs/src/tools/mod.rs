@@ -45,7 +45,7 @@ pub struct Tools {
 }
 
 /// The tools that match a query.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ToolMatches {
     /// The best matches, best first.
     pub tools: Vec<ToolMatch>,
@@ -54,6 +54,12 @@ pub struct ToolMatches {
     /// Why some servers could not be searched.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The signatures of `tools` as one text, which declares a repeated type only once.
+    #[serde(skip)]
+    pub listing: String,
+    /// The names of the next best matches after `tools`.
+    #[serde(skip)]
+    pub other_names: Vec<String>,
 }
 
 /// A tool that matches a query.

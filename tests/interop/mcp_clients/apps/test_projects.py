@@ -8,8 +8,8 @@ from .app_test import AppTest
 from .conversation import Conversation
 
 
-def add_readme_entry(app):
-    entry = substitute(code_block("README.md", containing='"mcpServers"'), "/path/to/project", str(app.project))
+def add_documented_entry(app):
+    entry = substitute(code_block("docs/shared-directory.md", containing='"mcpServers"'), "/path/to/project", str(app.project))
     app.add_stdio_server_with(json.loads(entry)["mcpServers"]["js"]["args"])
 
 
@@ -20,10 +20,10 @@ def text_files(app):
 class Projects(AppTest):
     def each_two_projects(self, first_app):
         second_app = type(first_app)(first_app.home)
-        add_readme_entry(first_app)
+        add_documented_entry(first_app)
         first = self.enterContext(Conversation(first_app))
         self.assertIn("Result:\n1", self.write(first, "first.txt"))
-        add_readme_entry(second_app)
+        add_documented_entry(second_app)
         second = self.enterContext(Conversation(second_app))
         self.assertIn("Result:\n2", self.write(second, "second.txt"))
         self.assertIn("Result:\n3", self.write(first, "first-again.txt"))

@@ -1,4 +1,4 @@
-//! Defaults for JavaScript's package managers: their caches, the proxy, certificates and a writable prefix.
+//! Defaults for package managers: their caches, the proxy, retries, certificates and a writable prefix.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,6 +24,23 @@ const CA_BUNDLES: [&str; 3] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
     "/etc/ssl/cert.pem",
+];
+
+/// For a command that can reach no host. Retries would only delay the error, for npm by more than a minute. The checks
+/// for updates and advisories would be reported as attempts to use the network.
+const OFFLINE_VARIABLES: [(&str, &str); 12] = [
+    ("npm_config_fetch_retries", "0"),
+    ("npm_config_update_notifier", "false"),
+    ("npm_config_audit", "false"),
+    ("pnpm_config_fetch_retries", "0"),
+    ("pnpm_config_update_notifier", "false"),
+    ("YARN_HTTP_RETRY", "0"),
+    ("PIP_RETRIES", "0"),
+    ("PIP_DISABLE_PIP_VERSION_CHECK", "1"),
+    ("UV_HTTP_RETRIES", "0"),
+    ("CARGO_NET_RETRY", "0"),
+    ("CONDA_REMOTE_MAX_RETRIES", "0"),
+    ("BUNDLE_RETRY", "0"),
 ];
 
 /// The caches that no variable can move without side effects, as pairs of a directory and a name.
@@ -63,6 +80,7 @@ pub(super) struct PackageManagers {
     /// Executable scripts, as pairs of a path and the contents.
     pub wrappers: Vec<(String, String)>,
     variables: BTreeMap<&'static str, String>,
+    has_network: bool,
 }
 
 impl PackageManagers {
@@ -116,6 +134,7 @@ impl PackageManagers {
         Self {
             wrappers: wrappers.collect(),
             variables,
+            has_network: !config.allow_net.is_empty(),
         }
     }
 
@@ -147,6 +166,9 @@ impl PackageManagers {
                 // Yarn 4 loads packages from its cache, which must therefore be committed.
                 ("YARN_ENABLE_GLOBAL_CACHE", "false".to_owned()),
             ]);
+        }
+        if !self.has_network || spec.host_lists.iter().any(Vec::is_empty) {
+            defaults.extend(OFFLINE_VARIABLES.map(|(name, value)| (name, value.to_owned())));
         }
         defaults.retain(|name, _| {
             configured(base, name)

@@ -51,6 +51,7 @@ impl Settings {
             npm_hosts: self.npm_hosts,
             npm_timeout_secs: self.npm_timeout_secs,
             packages_mb: self.packages_mb,
+            python_packages: self.python_packages,
             python_table: self.python_table,
             ..Self::default()
         }

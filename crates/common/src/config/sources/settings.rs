@@ -512,6 +512,12 @@ settings! {
     )]
     #[serde(skip)]
     python: bool,
+    /// Allow Python code to import these packages, comma-separated: requirements, prefixes such as `acme-*`, * for all,
+    /// and @default for the default set [default: @default]
+    ///
+    /// Replaces `packages` of `[python]`. It has no effect unless Python is on.
+    #[arg(long, value_name = "PACKAGES", value_delimiter = ',', help_heading = "Python")]
+    python_packages: Vec<String>,
     /// The key `python` of the configuration file: a boolean or the `[python]` table.
     #[arg(skip)]
     #[serde(rename = "python")]
@@ -530,6 +536,17 @@ settings! {
         help_heading = "Shell commands"
     )]
     allow_commands: bool,
+    /// Let shell commands see these --mount directories, by name, comma-separated
+    ///
+    /// Replaces `mounts` of `[commands]`. A command can change a writable mount, and a reset does not undo that.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Shell commands")]
+    commands_mounts: Vec<String>,
+    /// Allow shell commands to reach these hosts, in the syntax of --allow-net
+    ///
+    /// Replaces `allow-net` of `[commands]`. Commands connect through an HTTP proxy, and --allow-net does not apply to
+    /// them.
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',', help_heading = "Shell commands")]
+    commands_allow_net: Vec<String>,
     /// The `[commands]` table of the configuration file.
     #[arg(skip)]
     commands: CommandsTable,

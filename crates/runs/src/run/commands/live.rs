@@ -13,6 +13,7 @@ use futures::FutureExt as _;
 use serde_json::json;
 use sessions::SessionId;
 
+use super::access_monitor::AccessMonitor;
 use super::journal::JournalPosition;
 use super::kept::{Hold, KeptProcess, Publication};
 use super::options::{ScriptOptions, ScriptRun};
@@ -23,6 +24,7 @@ use super::protocol::{
 };
 use super::warnings::{CommandWarnings, server_advice};
 use super::{Commands, CommandsError, Reply, empty_reply, options_reply, reply_with};
+use crate::run::StoredReply;
 use crate::run::admission::{Admission, Admitted, RunSlot};
 use crate::workspace::Workspace;
 
@@ -41,6 +43,8 @@ pub(super) struct LiveCommands {
     pub program_session: Option<SessionId>,
     /// The `allow_net` lists of the session and the request.
     pub host_lists: Vec<Vec<String>>,
+    /// Locked after `state`, if both are held.
+    pub access: Mutex<AccessMonitor>,
     pub state: Mutex<LiveState>,
 }
 
@@ -203,7 +207,16 @@ impl LiveCommands {
     }
 
     pub fn take_warnings(&self) -> Vec<String> {
-        std::mem::take(&mut self.state().warnings.0)
+        let mut warnings = self.access().take_warnings();
+        warnings.append(&mut self.state().warnings.0);
+        warnings
+    }
+
+    /// Adds to the reply of a run that timed out what its commands could not reach.
+    pub fn explain_missing_access(&self, reply: &mut StoredReply) {
+        let state = self.state();
+        let unfinished = state.running.values().map(|command| &*command.process);
+        self.access().explain_timeout(unfinished, reply);
     }
 
     pub fn take_script(&self) -> Option<ScriptRun> {
@@ -502,7 +515,9 @@ impl LiveCommands {
         let config = self.node.config();
         let spec =
             super::project_mounts::arrange(spec, config, workspace.projects.clone(), project).await;
-        spec.map_err(|error| CommandFailure::new("EIO", &error))
+        let spec = spec.map_err(|error| CommandFailure::new("EIO", &error))?;
+        self.access().record_start(&spec);
+        Ok(spec)
     }
 
     /// Connects a command to this run's streams, lease and record of side effects.
@@ -569,7 +584,11 @@ impl LiveCommands {
         if let Some(script) = &mut self.state().script {
             script.capture(&events);
         }
+        self.access().record_output(&events.bytes);
         if let Some(end) = events.end.take() {
+            if end.code != Some(0) {
+                self.access().record_failure();
+            }
             let running = self.remove(id).ok_or_else(CommandFailure::lost)?;
             let end = self.finish(running, end, workspace).await;
             events.end = Some(end.unwrap_or_else(CommandEnd::from));
@@ -648,6 +667,8 @@ impl LiveCommands {
         let mut state = self.state();
         let running = state.running.remove(&id)?;
         state.cpu_time += running.process.cpu_time();
+        self.access()
+            .record_network(running.process.network_failures());
         running.log_entry.ended();
         Some(running)
     }
@@ -659,6 +680,10 @@ impl LiveCommands {
             .get(&id)
             .map(|command| Arc::clone(&command.process));
         process.ok_or_else(CommandFailure::lost)
+    }
+
+    fn access(&self) -> MutexGuard<'_, AccessMonitor> {
+        self.access.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, LiveState> {

@@ -4,7 +4,9 @@
 //! * `protocol`: the worker's blocking calls; `wake`: its host call; `packs`: file contents.
 //! * `kept`: the sandboxes whose processes continue between the commands of a session.
 //! * `journal`: recording and replay; `script` and `options`: `bash` runs; `warnings`: lost files.
+//! * `access_monitor`: failures for lack of a mount or the network.
 
+mod access_monitor;
 mod journal;
 mod kept;
 mod live;
@@ -31,6 +33,7 @@ use sessions::{Scope, SessionLock};
 use supervisor::{BlockingResult as Reply, CallHandler, WorkerSender};
 use worker_protocol::BlockingCall;
 
+use self::access_monitor::AccessMonitor;
 use self::journal::ReplayedCommands;
 pub(super) use self::journal::journal_packs;
 pub use self::kept::{KeptProcess, PortConnection, PortError};
@@ -93,6 +96,12 @@ impl RunCommands {
                         .program
                         .as_ref()
                         .and_then(|program| program.session_id),
+                    access: AccessMonitor::new(
+                        run,
+                        &node.config.workspace.mounts,
+                        commands.config(),
+                    )
+                    .into(),
                     state: LiveState::new(
                         script.map(|options| ScriptRun::new(options, output_bytes_max)),
                     )
@@ -172,6 +181,11 @@ impl RunCommands {
 
     /// Extends the hint of a timeout if a command is a server, which a longer timeout would not help.
     pub fn explain_timeout(&self, reply: &mut StoredReply) {
+        if reply.status == Status::TimedOut
+            && let Some(commands) = self.live()
+        {
+            commands.explain_missing_access(reply);
+        }
         if reply.status == Status::TimedOut
             && let Some(error) = &mut reply.error
             && let Some(commands) = self.live()

@@ -101,6 +101,14 @@ impl Process {
         self.command.listening_port(except)
     }
 
+    pub(crate) fn network_failures(&self) -> commands::NetworkFailures {
+        self.command.network_failures()
+    }
+
+    pub(crate) fn denied_connections(&self) -> Vec<String> {
+        self.command.denied_connections()
+    }
+
     pub(crate) fn cpu_time(&self) -> Duration {
         self.command.cpu_time()
     }

@@ -1,6 +1,7 @@
 //! The warnings about files that a run or its commands have lost, and about servers.
 
 use commands::checkout::Changes;
+use common::hint::Hint;
 
 use super::kept::{EndCause, KeptProcess};
 use crate::diff::quoted_path;
@@ -30,7 +31,7 @@ impl CommandWarnings {
         let remedy = if persist_tmp {
             "run `mcp-v8 session migrate SESSION`, because the session's engine predates `persist_tmp`"
         } else {
-            "create the session with `persist_tmp`"
+            Hint::PersistTmp.http()
         };
         self.add(format!(
             "the command's files in /tmp and the home directory were discarded, including {}. Write to /workspace, \

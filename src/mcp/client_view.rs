@@ -1,0 +1,99 @@
+//! What the client of the current request was shown, so that a reply advises only what that client can do.
+//!
+//! Errors become replies in many places, through `From`. The view is therefore a task-local value, like the audit note.
+
+use std::sync::{Arc, LazyLock};
+
+use common::config::McpReplies;
+use common::hint::Reader;
+use runs::run::StoredReply;
+
+use super::shared::Shared;
+
+tokio::task_local! {
+    static CURRENT: ClientView;
+}
+
+static ALL_TOOLS: LazyLock<Vec<String>> = LazyLock::new(super::tool_names);
+
+/// Separates the independent remedies of a hint.
+const CLAUSE_SEPARATOR: &str = "; ";
+
+/// The tools that a client is offered, and the form of its replies.
+pub(super) struct ClientView {
+    pub shared: Arc<Shared>,
+    pub form: McpReplies,
+}
+
+impl ClientView {
+    /// Applies this view to the replies that `work` renders.
+    pub fn scope<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
+        CURRENT.scope(self, work)
+    }
+}
+
+/// Whether the client can call a tool. Outside a request, every tool counts as offered.
+pub(super) fn offers(tool: &str) -> bool {
+    CURRENT
+        .try_with(|view| view.shared.tools.get(tool).is_some())
+        .unwrap_or(true)
+}
+
+/// Whether the client gets text without structured content.
+pub(super) fn reads_only_text() -> bool {
+    CURRENT
+        .try_with(|view| view.form == McpReplies::Text)
+        .unwrap_or(false)
+}
+
+/// The tools among `candidates` that the client can call, as in "a or b".
+pub(super) fn any_offered(candidates: &[&str]) -> Option<String> {
+    let offered: Vec<_> = candidates
+        .iter()
+        .copied()
+        .filter(|tool| offers(tool))
+        .collect();
+    (!offered.is_empty()).then(|| offered.join(" or "))
+}
+
+/// Words a hint for a model, without the remedies that need a tool that the client lacks.
+pub(super) fn usable_hint(hint: &str) -> Option<String> {
+    let hint = Reader::Model.adapt_hint(hint);
+    let clauses: Vec<_> = hint
+        .split(CLAUSE_SEPARATOR)
+        .filter(|clause| missing_tool(clause).is_none())
+        .collect();
+    (!clauses.is_empty()).then(|| clauses.join(CLAUSE_SEPARATOR))
+}
+
+/// Rewrites the hint and the warnings of a run for the client.
+pub(super) fn adapt_advice(reply: &mut StoredReply) {
+    for warning in &mut reply.warnings {
+        *warning = Reader::Model.adapt_hint(warning);
+    }
+    if let Some(error) = &mut reply.error {
+        let hint = error.hint.as_deref().and_then(usable_hint);
+        // The code has seen the message, so it must not change.
+        let hint = hint.or_else(|| {
+            let tool = missing_tool(&error.message)?;
+            Some(format!(
+                "{tool} is not among your tools, but an operator can add it (--mcp-tools)"
+            ))
+        });
+        error.hint = hint.map(Into::into);
+    }
+}
+
+/// The first tool in `text` that the client cannot call. `bash` is also a program, so it counts only in backticks.
+fn missing_tool(text: &str) -> Option<&'static str> {
+    let is_separator = |character: char| !character.is_alphanumeric() && character != '_';
+    let mut words = text.split(is_separator);
+    words.find_map(|word| {
+        let is_name = word.contains('_') || (word == "bash" && text.contains("`bash`"));
+        if !is_name {
+            return None;
+        }
+        let tool = ALL_TOOLS.iter().find(|tool| *tool == word)?;
+        (!offers(tool)).then_some(tool.as_str())
+    })
+}

@@ -21,8 +21,7 @@ pub(super) fn definition(config: &CommandsConfig, features: Features<'_>) -> Def
         (false, _) => "; /tmp starts empty",
     };
     let mut description = format!(
-        "Runs a bash command in a Linux sandbox and returns its exit code and output. Files are in /workspace{tmp}. \
-         {} All processes end with the command.",
+        "Runs a bash command in a Linux sandbox. By default, its processes end with it. Files are in /workspace{tmp}. {}",
         config.describe_mounts()
     );
     let code_tool = ["run_js", "run_python"]
@@ -65,6 +64,12 @@ pub(super) fn definition(config: &CommandsConfig, features: Features<'_>) -> Def
             sharing.unwrap_or_default()
         ));
         properties["session"] = json!({ "type": "string" });
+    }
+    if has_sessions && config.background_sessions > 0 {
+        properties["keep_processes"] = json!({
+            "type": "boolean",
+            "description": "Keep servers started with & for later commands. Output: /var/log/background.log",
+        });
     }
     if config.allow_net.is_empty() {
         description.push_str(" There is no network except localhost without --commands-allow-net.");

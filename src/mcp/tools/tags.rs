@@ -27,7 +27,7 @@ pub(super) fn definitions() -> Vec<Definition> {
             input(
                 json!({
                     "name": text(),
-                    "value": { "description": "Any JSON value" },
+                    "value": {},
                     "heap": {
                         "type": "string",
                         "description": "A heap id to retain",

@@ -310,3 +310,39 @@ async fn a_task_over_the_storage_quota_obeys_its_retry_limit() {
         assert_eq!(task["report"]["error"]["code"], "quota_exceeded", "{task}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn kept_processes_end_at_the_cpu_quota_and_with_a_transfer() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
+    let server = AuthNode::start(&["--allow-commands", "--quota-cpu-secs", "2"]).await;
+    let alice = server.person("alice", &[]).await;
+    let bob = server.person("bob", &[]).await;
+    let root = server.person("root", &["--role", "admin"]).await;
+    let keep = |code: &str| json!({"session": "s", "language": "bash", "code": code, "keep_processes": true});
+
+    let idle = bob.succeeds("POST /api/exec", keep("sleep 600 &")).await;
+    assert!(idle["processes"].is_array(), "{idle}");
+    let busy = keep("yes >/dev/null &");
+    let busy = alice.succeeds("POST /api/exec", busy).await;
+    assert!(busy["processes"].is_array(), "{busy}");
+    wait_until("the quota to end the process", async || {
+        alice.get("/api/sessions/s/processes").await["processes"] == json!([])
+    })
+    .await;
+    assert_over_quota(exec(&alice, keep("true")).await, "cpu-secs").await;
+    let joined = bob.succeeds("POST /api/exec", keep("true")).await;
+    assert_eq!(joined["processes"], idle["processes"], "{joined}");
+
+    let cleo = server.person("cleo", &[]).await;
+    let transfer = json!({"owner": "cleo"});
+    root.succeeds("POST /api/sessions/s/chown?owner=bob", transfer)
+        .await;
+    wait_until("the transfer to end the process", async || {
+        cleo.get("/api/sessions/s/processes").await["processes"] == json!([])
+    })
+    .await;
+    let next = cleo.succeeds("POST /api/exec", keep("true")).await;
+    assert!(next["warnings"].to_string().contains("owner"), "{next}");
+}

@@ -8,6 +8,7 @@ declare namespace Prelude {
     tools?: { servers: string[]; approve: string[]; client?: string[] };
     agent?: unknown;
     commands?: unknown;
+    keeps_processes?: boolean;
   }
 
   interface Internal {

@@ -251,6 +251,8 @@ codes! {
     PythonUnavailable: "python_unavailable", 503, -32603, "Python is not ready", before: Unavailable;
     /// The Python interpreter could not be loaded or had a fatal error; the run's changes were discarded.
     PythonCrashed: "python_crashed", 200, -32603, "The Python interpreter failed", before: WorkerCrashed;
+    /// No kept process of the session listens on the port.
+    PortClosed: "port_closed", 404, -32602, "Nothing listens on the port", before: SessionNotFound;
 }
 
 impl ErrorCode {

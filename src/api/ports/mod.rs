@@ -27,7 +27,7 @@ use super::{Problem, input};
 
 problems! {
     ProcessProblems: InvalidRequest SessionsOff SessionNotFound NodeUnreachable NotMember NoLeader Lagging;
-    PortProblems: InvalidRequest NotFound SessionsOff CommandsOff SessionNotFound Unavailable Draining NodeUnreachable
+    PortProblems: InvalidRequest PortClosed SessionsOff CommandsOff SessionNotFound Unavailable Draining NodeUnreachable
         OlderMember NotMember NoLeader Lagging;
 }
 

@@ -2,7 +2,7 @@
 
 import json
 import os
-import sys
+import sysconfig
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
@@ -19,12 +19,13 @@ HERE = Path(__file__).resolve().parent
 SCREENSHOTS = CACHE_ROOT / "screenshots"
 PACKAGES = npm_fixture("dev-servers")
 NODE = conda_program("node")
+PYTHON_PACKAGES = sysconfig.get_path("purelib")
 CONFIGURATION = f"""
 [commands]
-read-only-paths = ["{PACKAGES}", "{NODE.parents[1]}", "{sys.prefix}", "{HERE}", "/etc/chromium.d", "/etc/fonts"]
+read-only-paths = ["{PACKAGES}", "{NODE.parents[1]}", "{PYTHON_PACKAGES}", "{HERE}", "/etc/chromium.d", "/etc/fonts"]
 caches = ["__pycache__", ".next"]
 [commands.env]
-PATH = "{NODE.parent}:{sys.prefix}/bin:/usr/lib/postgresql/15/bin:/usr/bin:/bin"
+PATH = "{NODE.parent}:/usr/lib/postgresql/15/bin:/usr/bin:/bin"
 NEXT_TELEMETRY_DISABLED = "1"
 """
 VITE_PAGE = """document.querySelector("h1").textContent = "{}"; import.meta.hot.accept();"""
@@ -140,7 +141,8 @@ def test_uvicorn_reload(workspace: Workspace) -> None:
     application = """async def app(scope, receive, send):
     await send({{"type": "http.response.start", "status": 200}})
     await send({{"type": "http.response.body", "body": b"{}"}})"""
-    workspace.start("python -m uvicorn app:app --reload --lifespan off &", {"app.py": application.format("first")})
+    command = f"PYTHONPATH={PYTHON_PACKAGES} python3 -m uvicorn app:app --reload --lifespan off &"
+    workspace.start(command, {"app.py": application.format("first")})
     workspace.sees_two_edits("app.py", application, "localhost:8000")
 
 

@@ -270,7 +270,7 @@ async fn socket_carries_bytes_and_refuses_bad_requests() {
     assert_eq!(refusal(bob.request(CONNECT)).await.0, 404);
     bob.runs("app", "1").await;
     assert_eq!(bob.get(PROCESSES).await, json!({"processes": []}));
-    assert_eq!(refusal(bob.request(CONNECT)).await.1["code"], "not_found");
+    assert_eq!(refusal(bob.request(CONNECT)).await.1["code"], "port_closed");
 
     let mut socket = open_echo(&alice).await;
     server.node.signal(Signal::TERM);

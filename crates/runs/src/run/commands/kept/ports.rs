@@ -59,7 +59,7 @@ impl CallerError for PortError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::Forbidden | Self::OtherProjects | Self::ProxyPort { .. } => ErrorCode::Forbidden,
-            Self::NoProcesses | Self::Closed { .. } => ErrorCode::NotFound,
+            Self::NoProcesses | Self::Closed { .. } => ErrorCode::PortClosed,
             Self::Failed { .. } => ErrorCode::Unavailable,
         }
     }

@@ -213,5 +213,8 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::PythonCrashed => "The message names the cause. The session is unchanged.",
         ErrorCode::CommandFailed => "Read `output` and `exit_code`.",
         ErrorCode::CommandLimit => "The message names the [limit](commands.md#limits).",
+        ErrorCode::PortClosed => {
+            "Start the server with [`keep_processes`](background.md), or read `/var/log/background.log`."
+        }
     }
 }

@@ -17,8 +17,8 @@ pub(super) fn definition(config: &CommandsConfig, features: Features<'_>) -> Def
     let has_sessions = features.has_sessions;
     let tmp = match (has_sessions, config.persist_tmp) {
         (true, true) => ", /tmp and the home directory",
-        (true, false) => "; by default, /tmp starts empty",
-        (false, _) => "; /tmp starts empty",
+        (true, false) => "; by default, /tmp and ~ start empty",
+        (false, _) => "; /tmp and ~ start empty",
     };
     let mut description = format!(
         "Runs a bash command in a Linux sandbox. By default, its processes end with it. Files are in /workspace{tmp}. {}",

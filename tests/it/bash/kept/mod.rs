@@ -34,7 +34,9 @@ impl ShellNode {
         let reply = self.bash(session, "true").await;
         let warning = loss(&reply).unwrap_or_else(|| panic!("no loss is reported: {reply}"));
         assert!(
-            warning.contains("sleep") && warning.contains(cause),
+            warning.contains("sleep")
+                && warning.contains("home directory")
+                && warning.contains(cause),
             "{warning}"
         );
         assert!(reply["processes"].is_null(), "{reply}");

@@ -146,14 +146,15 @@ impl AccessMonitor {
         reply.warnings.extend(warnings);
     }
 
-    /// The warning about mounts, and the warning about the network.
+    /// The warning about files, and the warning about the network.
     fn take_findings(&mut self) -> (Option<String>, Option<String>) {
         let mut evidence = std::mem::take(&mut self.evidence);
         let mut sample = std::mem::take(&mut evidence.output_start);
         sample.extend(&evidence.output_end);
         let output = String::from_utf8_lossy(&sample);
+        let mounts = self.mount_warning(&evidence, &output);
         (
-            self.mount_warning(&evidence, &output),
+            mounts.or_else(|| read_only_warning(&output)),
             self.network_warning(&evidence, &output),
         )
     }
@@ -209,6 +210,23 @@ impl AccessMonitor {
     }
 }
 
+/// Programs advise `sudo`, `apt` or a flag in these cases, none of which helps in the sandbox.
+fn read_only_warning(output: &str) -> Option<String> {
+    let is_outside_mounts =
+        |line: &str| has_any(line, &["read-only file system"]) && !line.contains(MOUNT_ROOT);
+    // Debian's pip prints the first phrase at the start of a long message, and the second at its end.
+    let pip_phrases = ["externally-managed-environment", "See PEP 668"];
+    let warning = if pip_phrases.iter().any(|phrase| output.contains(phrase)) {
+        "the system's Python is read-only. Install packages in a virtual environment, which is saved with the other \
+         files: `python3 -m venv .venv && . .venv/bin/activate`"
+    } else if output.lines().any(is_outside_mounts) {
+        "the sandbox's system directories are read-only. Keep files and installed programs in /workspace"
+    } else {
+        return None;
+    };
+    Some(warning.to_owned())
+}
+
 fn has_any(text: &str, lower_case_phrases: &[&str]) -> bool {
     let text = text.to_ascii_lowercase();
     lower_case_phrases
@@ -252,6 +270,34 @@ mod tests {
         }
         for text in ["/mnt/projects", "/mnt/other", "/a/mnt/project", "/mnt2"] {
             assert!(!refers_to(text, "project"), "{text}");
+        }
+    }
+
+    #[test]
+    fn names_a_writable_place() {
+        for (output, remedy) in [
+            ("error: externally-managed-environment", Some("venv")),
+            (
+                "hint: See PEP 668 for the detailed specification.",
+                Some("venv"),
+            ),
+            (
+                "mkdir: cannot create directory '/app': Read-only file system",
+                Some("/workspace"),
+            ),
+            (
+                "touch: cannot touch '/mnt/data/a': Read-only file system",
+                None,
+            ),
+            ("done", None),
+        ] {
+            let warning = read_only_warning(output);
+            assert_eq!(warning.is_some(), remedy.is_some(), "{output}");
+            assert!(
+                warning
+                    .unwrap_or_default()
+                    .contains(remedy.unwrap_or_default())
+            );
         }
     }
 

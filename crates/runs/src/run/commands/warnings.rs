@@ -63,16 +63,25 @@ pub(super) fn server_advice(port: u16, may_keep: bool) -> String {
 }
 
 /// The warning about kept processes that have been ended. `kept.js` in the worker writes the same one.
-pub(super) fn lost_processes(processes: &[KeptProcess], cause: &EndCause) -> String {
+pub(super) fn lost_processes(
+    processes: &[KeptProcess],
+    cause: &EndCause,
+    persists_tmp: bool,
+) -> String {
     let mut names: Vec<&str> = Vec::new();
     for process in processes {
         if !names.contains(&process.name.as_str()) {
             names.push(&process.name);
         }
     }
+    let temporary = if persists_tmp {
+        ""
+    } else {
+        ", as are /tmp and the home directory"
+    };
     format!(
         "the session's background processes ({}) were ended, because {cause}. What they wrote since the last run is \
-         lost, and nothing was restarted",
+         lost{temporary}, and nothing was restarted",
         names.join(", ")
     )
 }

@@ -57,7 +57,8 @@ exports.lose = (cause, isScript) => {
   const reason = knownCause ?? cause ?? UNKNOWN_CAUSE;
   if (lost === undefined) return;
   const subject = `the session's background processes (${lost.join(", ")})`;
-  host.warn(`${subject} were ended, because ${reason}. What they wrote since the last run is lost, and nothing was restarted`);
+  const temporary = exports.options.persistsTmp ? "" : ", as are /tmp and the home directory";
+  host.warn(`${subject} were ended, because ${reason}. What they wrote since the last run is lost${temporary}, and nothing was restarted`);
   forget();
   if (isScript) return;
   names = lost;

@@ -117,9 +117,9 @@ exports.RemoteCommand = class {
     if (opened.is_busy) return undefined;
     this.#isJoined = opened.is_kept === true;
     if (purpose !== "program" && !opened.is_replay) {
-      kept.options.persistsTmp = opened.persist_tmp === true;
       if (!this.#isJoined) kept.lose(opened.lost, isCommand);
       if (!this.#isJoined && !isCommand) return { end: undefined };
+      kept.options.persistsTmp = opened.persist_tmp === true;
     }
     const since = (this.#isJoined ? kept.states : checkouts).get(opened.checkout);
     checkouts.delete(opened.checkout);

@@ -391,7 +391,9 @@ impl LiveCommands {
         let processes = locked(&hold.kept.processes);
         if !processes.is_empty() {
             let cause = hold.kept.end_cause.get().unwrap_or(&EndCause::Uncommitted);
-            reply.warnings.push(lost_processes(&processes, cause));
+            reply
+                .warnings
+                .push(lost_processes(&processes, cause, hold.persists_tmp()));
         }
     }
 }

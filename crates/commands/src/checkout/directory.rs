@@ -161,6 +161,11 @@ impl Directory {
         Ok(fs::symlinkat(target, &self.fd, name)?)
     }
 
+    /// Moves `name` to `new_name` in `destination`, replacing a file or an empty directory.
+    pub fn rename(&self, name: &str, destination: &Self, new_name: &str) -> io::Result<()> {
+        Ok(fs::renameat(&self.fd, name, &destination.fd, new_name)?)
+    }
+
     /// Gives the file `name` the additional name `new_name` in `destination`.
     pub fn link(&self, name: &str, destination: &Self, new_name: &str) -> io::Result<()> {
         let flags = AtFlags::empty();

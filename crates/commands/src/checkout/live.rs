@@ -8,7 +8,10 @@ use bytes::Bytes;
 
 use super::index::Children;
 use super::scan::{self, Inhabitants};
-use super::{Changes, Checkout, CheckoutError, ENTRIES_MAX, Job, PackStore, Tree, update};
+use super::{
+    Changes, Checkout, CheckoutError, ENTRIES_MAX, Job, PackStore, Tree, check_cancelled, moves,
+    update,
+};
 
 /// What a scan must know about the processes in a checkout.
 #[derive(Debug, Default)]
@@ -43,6 +46,8 @@ pub struct LiveCheckout {
     mapped: MappedFiles,
     /// The record before the last scan, which applies again if that scan's run was not committed.
     earlier: Option<Record>,
+    /// A worker sends the same renames again after a run that was not committed.
+    last_move: u64,
 }
 
 struct Record {
@@ -59,6 +64,7 @@ impl LiveCheckout {
             checkout,
             mapped: MappedFiles::default(),
             earlier: None,
+            last_move: 0,
         }
     }
 
@@ -98,7 +104,7 @@ impl LiveCheckout {
         packs: &mut dyn PackStore,
         cancelled: &AtomicBool,
     ) -> Result<Self, CheckoutError> {
-        if tree.entries.len() > ENTRIES_MAX {
+        if tree.entries.len().max(tree.moves.len()) > ENTRIES_MAX {
             return Err(CheckoutError::TooManyFiles);
         }
         let checkout = &mut self.checkout;
@@ -108,6 +114,13 @@ impl LiveCheckout {
             packs,
             cancelled,
         };
+        for rename in &tree.moves {
+            check_cancelled(cancelled)?;
+            if rename.sequence > self.last_move {
+                moves::apply(&root, &mut checkout.index, rename, job.settings.file_owner)?;
+                self.last_move = rename.sequence;
+            }
+        }
         // `started_ns` stays, because the next scan must also find what processes wrote before this update.
         let outcome = update::update(&mut job, &root, &mut checkout.index, tree, body, true)?;
         checkout.has_pnpm_store_in_home |= outcome.has_pnpm_store_in_home;

@@ -3,7 +3,7 @@
 //!
 //! * `cache`: the idle checkouts of a node; `storage`: their directory; `tree`: the format that worker and node exchange.
 //! * `update`: from the workspace to a checkout; `scan`: back again; `revert`: after a killed command.
-//! * `live`: the checkout of a sandbox whose processes keep running.
+//! * `live`: the checkout of a sandbox whose processes keep running; `moves`: renames in it.
 //! * `index`: the node's record of a checkout; `directory`: file operations that follow no link.
 //! * `contents`: reading and hashing files; `pack_writer`: storing them.
 
@@ -12,6 +12,7 @@ mod contents;
 mod directory;
 mod index;
 mod live;
+mod moves;
 mod pack_writer;
 mod revert;
 mod scan;
@@ -35,7 +36,7 @@ pub use self::live::{LiveCheckout, MappedFiles, OpenFiles};
 use self::scan::Inhabitants;
 use self::storage::Storage;
 pub use self::storage::delete_leftovers;
-pub use self::tree::{DEPTH_MAX, ENTRIES_MAX, Entry, EntryKind, Extent, FileEntry, Tree};
+pub use self::tree::{DEPTH_MAX, ENTRIES_MAX, Entry, EntryKind, Extent, FileEntry, Move, Tree};
 
 /// The name of the directory in a checkout that commands see as `/workspace`.
 const WORKSPACE: &str = "workspace";

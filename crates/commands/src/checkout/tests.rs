@@ -109,8 +109,8 @@ impl Fixture {
     ) -> Result<Checkout, CheckoutError> {
         let entries = [vec![directory(0, WORKSPACE, false)], entries].concat();
         let tree = Tree {
-            packs: Vec::new(),
             entries,
+            ..Tree::default()
         };
         checkout.update(
             &tree,

@@ -17,6 +17,20 @@ pub struct Tree {
     pub packs: Vec<String>,
     /// Each directory precedes its children. The entries at depth 0 are `workspace`, `tmp` and `home`.
     pub entries: Vec<Entry>,
+    /// The renames that have led to `entries`, in order. Only a live checkout uses them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<Move>,
+}
+
+/// A rename. Its paths start with an entry of depth 0.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Move {
+    /// Increases with each rename in the session.
+    pub sequence: u64,
+    /// The old path.
+    pub from: String,
+    /// The new path.
+    pub to: String,
 }
 
 /// One name in a [`Tree`].

@@ -14,7 +14,9 @@ use super::contents::TagHasher;
 use super::directory::Directory;
 use super::index::{Children, Indexed, IndexedDirectory, IndexedFile, PERMISSIONS, Status};
 use super::pack_writer::{Location, PackedExtent};
-use super::tree::{DEPTH_MAX, Entry, EntryKind, Extent, FILE_BYTES_MAX, FileEntry, Tree};
+use super::tree::{
+    DEPTH_MAX, ENTRIES_MAX, Entry, EntryKind, Extent, FILE_BYTES_MAX, FileEntry, Tree,
+};
 use super::{CheckoutError, HOME, Job, TMP, WORKSPACE};
 use crate::pnpm;
 
@@ -121,8 +123,12 @@ impl Updater<'_, '_> {
             let is_stale = |name: &String, known: &mut Indexed| {
                 !matches!(known, Indexed::Cache) && !listed.contains(name.as_str())
             };
-            for (name, _) in index.extract_if(.., is_stale) {
-                directory.remove(name.as_str())?;
+            for (name, known) in index.extract_if(.., is_stale) {
+                if self.is_live {
+                    remove_known(directory, &name, &known, depth)?;
+                } else {
+                    directory.remove(name.as_str())?;
+                }
             }
         }
         Ok(())
@@ -161,6 +167,10 @@ impl Updater<'_, '_> {
                     let sticky = if is_tmp { Mode::SVTX.bits() } else { 0 };
                     directory.set_final_mode((mode & PERMISSIONS) | sticky);
                 }
+                if self.is_live {
+                    // A directory that `remove_known` spares leaves no trace in its parent's status.
+                    indexed.listed = None;
+                }
                 self.children(
                     &directory,
                     &mut indexed.children,
@@ -170,9 +180,9 @@ impl Updater<'_, '_> {
                 Ok(Indexed::Directory(indexed))
             }
             (EntryKind::File(file), Indexed::File(mut known))
-                if file.tag.as_deref() == Some(&known.tag)
-                    && file.link_group.is_none()
-                    && !known.status.has_other_names =>
+                if file.link_group.is_none()
+                    && !known.status.has_other_names
+                    && self.has_contents_of(file, &known)? =>
             {
                 known.location = self.location(file);
                 let is_file = |status: Status| status.kind == FileType::RegularFile;
@@ -211,6 +221,26 @@ impl Updater<'_, '_> {
                 })
             }
         }
+    }
+
+    /// In a live checkout, a file without a tag is hashed, because rewriting it would undo a process's writes.
+    fn has_contents_of(
+        &mut self,
+        file: &FileEntry,
+        known: &IndexedFile,
+    ) -> Result<bool, CheckoutError> {
+        let extents = match (&file.tag, &file.extents) {
+            (None, Some(extents)) if self.is_live && file.size == known.status.size => extents,
+            (tag, _) => return Ok(tag.as_deref() == Some(&known.tag)),
+        };
+        let mut hasher = TagHasher::default();
+        let mut end = 0;
+        for extent in extents {
+            self.job.check_cancelled()?;
+            end = extent_end(extent, end, file.size)?;
+            hasher.update(extent.0, &self.read(extent)?);
+        }
+        Ok(hasher.finish(file.size) == known.tag)
     }
 
     /// Opens a directory that a process may have created, removed or replaced.
@@ -260,9 +290,7 @@ impl Updater<'_, '_> {
         for extent in extents {
             self.job.check_cancelled()?;
             let &(start, length, ..) = extent;
-            if start < end || start.saturating_add(length as u64) > entry.size {
-                return Err(CheckoutError::Malformed("an extent is out of order"));
-            }
+            end = extent_end(extent, end, entry.size)?;
             self.outcome.written_bytes += length as u64;
             self.job.check_bytes(self.outcome.written_bytes)?;
             let bytes = self.read(extent)?;
@@ -270,7 +298,6 @@ impl Updater<'_, '_> {
             hasher.update(start, &bytes);
             self.outcome.has_pnpm_store_in_home |=
                 name == pnpm::STATE_FILE && pnpm::names_store_in_home(&bytes);
-            end = start + length as u64;
         }
         if end < entry.size {
             file.set_len(entry.size)?;
@@ -330,6 +357,40 @@ impl Updater<'_, '_> {
         let owner = self.job.settings.file_owner;
         owner.map_or(Ok(()), |owner| parent.set_owner(name, owner))
     }
+}
+
+/// Checks that an extent follows the one that ends at `previous_end`, within a file of `size` bytes.
+fn extent_end(
+    &(start, length, ..): &Extent,
+    previous_end: u64,
+    size: u64,
+) -> Result<u64, CheckoutError> {
+    let end = start.saturating_add(length as u64);
+    if start < previous_end || end > size {
+        return Err(CheckoutError::Malformed("an extent is out of order"));
+    }
+    Ok(end)
+}
+
+/// Removes what the run has seen. A directory stays if a process has since created files in it.
+fn remove_known(parent: &Directory, name: &str, known: &Indexed, depth: usize) -> io::Result<()> {
+    if let Indexed::Directory(indexed) = known
+        && depth < DEPTH_MAX
+        && let Some(status) = parent.status(name)?
+        && status.kind == FileType::Directory
+    {
+        let directory = parent.open_directory(name, status.mode)?;
+        for (child_name, child) in &indexed.children {
+            remove_known(&directory, child_name, child, depth + 1)?;
+        }
+        for child_name in directory.names(ENTRIES_MAX)? {
+            let kind = directory.status(&child_name)?.map(|status| status.kind);
+            if !matches!(kind, Some(FileType::Socket | FileType::Fifo)) {
+                return Ok(());
+            }
+        }
+    }
+    parent.remove(name)
 }
 
 fn update_attributes(

@@ -173,12 +173,12 @@ async fn other_runs_and_processes_see_each_others_files() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_run_wins_in_its_own_files_and_only_there() {
-    if !can_run_commands() {
-        return;
-    }
-    // The run and the process take turns through a mount, which both see at once.
+/// Ends a run with the turn of a process that waits for `/mnt/turns/run`.
+const PROCESS_TURN: &str = "fs.writeFileSync('/mnt/turns/run', '');
+    while (!fs.existsSync('/mnt/turns/process')) await new Promise((resolve) => setTimeout(resolve, 20));";
+
+/// A run and a process take turns through a mount, which both see at once.
+async fn start_with_turns() -> (ShellNode, tempfile::TempDir) {
     let turns = tempfile::tempdir().expect("a directory");
     std::fs::set_permissions(turns.path(), PermissionsExt::from_mode(0o777)).expect("set the mode");
     let shell = ShellNode::start(&format!(
@@ -186,15 +186,59 @@ async fn a_run_wins_in_its_own_files_and_only_there() {
         turns.path().display()
     ))
     .await;
+    (shell, turns)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn renames_and_deletions_lose_none_of_the_processes_writes() {
+    if !can_run_commands() {
+        return;
+    }
+    let (shell, _turns) = start_with_turns().await;
+    // The node has no hash of a file that a run has written.
+    shell.js("s", "for (const name of ['log', 'a', 'b', 'mode', 'reused']) fs.writeFileSync(name, `${name}\\n`)").await;
+    let setup = "mkdir -p cwd out gone/deep emptied; touch gone/old emptied/old";
+    let process = "exec 3>>log 4>>a 5>>b 6>>reused; cd cwd; until [ -e /mnt/turns/run ]; do sleep 0.02; done
+        echo during | tee -a ../out/new ../gone/deep/new ../mode >&3; touch /mnt/turns/process
+        until [ -e ../go ]; do sleep 0.02; done; echo after >&3; echo a >&4; echo b >&5; echo deleted >&6; echo after >here
+        : >../done; sleep 600";
+    shell.keep("s", &format!("{setup}; ({process}) &")).await;
+    let code = "fs.mkdirSync('new'); fs.chmodSync('mode', 0o666); fs.rmSync('reused'); fs.writeFileSync('reused', 'run\\n');
+        const moves = 'log new/log, new logs, cwd cwd2, out out2, a t, b a, t b, reused replaced';
+        for (const move of moves.split(', ')) fs.renameSync(...move.split(' '));
+        for (const name of ['gone', 'emptied']) fs.rmSync(name, {recursive: true});";
+    shell.js("s", &format!("{code} {PROCESS_TURN}")).await;
+    shell
+        .output("s", "touch go; until [ -e done ]; do sleep 0.02; done")
+        .await;
+
+    let listing = "grep -r . | sort; ls -d gone/* emptied 2>/dev/null | xargs";
+    let expected = "a:b a:b b:a b:a cwd2/here:after gone/deep/new:during logs/log:after logs/log:during logs/log:log \
+        mode:during mode:mode out2/new:during replaced:run gone/deep ";
+    shell
+        .post("/api/sessions", json!({"name": "fork", "from": "s"}))
+        .await;
+    for session in ["s", "fork"] {
+        assert_eq!(
+            shell.output(session, listing).await.replace('\n', " "),
+            expected
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_run_wins_in_its_own_files_and_only_there() {
+    if !can_run_commands() {
+        return;
+    }
+    let (shell, _turns) = start_with_turns().await;
     let setup = "mkdir kept gone replaced; echo 0 | tee both kept/other gone/a gone/b replaced/a >/dev/null";
     let process = "until [ -e /mnt/turns/run ]; do sleep 0.02; done; rm -r gone replaced; mkdir new
         echo process | tee both kept/other new/process replaced fresh; touch /mnt/turns/process; sleep 600";
     shell.keep("s", &format!("{setup}; ({process}) &")).await;
     let code = "fs.mkdirSync('new'); fs.chmodSync('kept', 0o750);
-        for (const name of ['both', 'gone/a', 'new/run', 'fresh', 'replaced/a']) fs.writeFileSync(name, 'run\\n');
-        fs.writeFileSync('/mnt/turns/run', '');
-        while (!fs.existsSync('/mnt/turns/process')) await new Promise((resolve) => setTimeout(resolve, 20));";
-    shell.js("s", code).await;
+        for (const name of ['both', 'gone/a', 'new/run', 'fresh', 'replaced/a']) fs.writeFileSync(name, 'run\\n');";
+    shell.js("s", &format!("{code} {PROCESS_TURN}")).await;
 
     let listing = "grep -r . | sort; stat -c %a kept";
     let expected = "both:run\nfresh:run\ngone/a:run\nkept/other:process\nnew/process:process\nnew/run:run\nreplaced/a:run\n750\n";

@@ -35,6 +35,17 @@ async fn a_copy_has_no_processes_and_a_reset_or_deletion_ends_them() {
     sleeper.ended().await;
     shell.assert_lost("s", "reset").await;
 
+    // The heap of commit 0 knows nothing of them.
+    shell.keep("s", &sleeper.script()).await;
+    shell
+        .post("/api/sessions/s/reset", json!({"commit": 0}))
+        .await;
+    assert_eq!(
+        shell.get("/api/sessions/s/processes").await["processes"],
+        json!([])
+    );
+    shell.assert_lost("s", "reset").await;
+
     for session in ["s", "fork"] {
         shell.keep(session, &sleeper.script()).await;
         let deleted =

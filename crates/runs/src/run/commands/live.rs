@@ -15,7 +15,7 @@ use sessions::SessionId;
 
 use super::access_monitor::AccessMonitor;
 use super::journal::JournalPosition;
-use super::kept::{Hold, KeptProcess, Publication};
+use super::kept::{EndCause, Hold, KeptProcess, Publication};
 use super::options::{ScriptOptions, ScriptRun};
 use super::packs::with_packs;
 use super::process::Process;
@@ -141,7 +141,12 @@ impl LiveCommands {
                     Purpose::Refresh => Opened::default(),
                     _ => self.open(id, command, is_sync, purpose, &checkouts).await?,
                 };
-                return Ok(reply_with(&Opened { lost, ..opened }, Bytes::new()));
+                let opened = Opened {
+                    lost_names: lost.as_ref().map(EndCause::take_names).unwrap_or_default(),
+                    lost: lost.map(|cause| cause.to_string()),
+                    ..opened
+                };
+                return Ok(reply_with(&opened, Bytes::new()));
             }
             Request::Publish { base, tree } => {
                 let checkout = self.publish(base, (tree, body), workspace);
@@ -259,7 +264,7 @@ impl LiveCommands {
         purpose: Purpose,
         tokens: &[String],
         workspace: &Arc<Workspace>,
-    ) -> Result<Opened, Option<String>> {
+    ) -> Result<Opened, Option<EndCause>> {
         {
             let mut state = self.state();
             // An honest worker asks once, before anything else runs. A second request would wait for the first.
@@ -272,7 +277,7 @@ impl LiveCommands {
             Purpose::Refresh => self.prepare_refresh(tokens).await,
             _ => self.join(command, tokens, workspace).await,
         };
-        let token = token.map_err(|cause| Some(cause.to_string()))?;
+        let token = token.map_err(Some)?;
         let key = self.node.checkout_key(self.session).await;
         let mut state = self.state();
         let persist_tmp = state.hold.as_ref().is_some_and(Hold::persists_tmp);

@@ -109,6 +109,8 @@ pub(super) struct Opened {
     pub is_kept: bool,
     /// Why the sandbox that the worker knows has ended.
     pub lost: Option<String>,
+    /// Its processes, if a reset may have made the worker forget them.
+    pub lost_names: Vec<String>,
 }
 
 /// The reply to [`Request::Start`] and [`Request::Poll`].

@@ -3,7 +3,7 @@
 use commands::checkout::Changes;
 use common::hint::Hint;
 
-use super::kept::{EndCause, KeptProcess};
+use super::kept::{EndCause, KeptProcess, distinct_names};
 use crate::diff::quoted_path;
 
 const WARNINGS_MAX: usize = 8;
@@ -68,12 +68,7 @@ pub(super) fn lost_processes(
     cause: &EndCause,
     persists_tmp: bool,
 ) -> String {
-    let mut names: Vec<&str> = Vec::new();
-    for process in processes {
-        if !names.contains(&process.name.as_str()) {
-            names.push(&process.name);
-        }
-    }
+    let names = distinct_names(processes);
     let temporary = if persists_tmp {
         ""
     } else {

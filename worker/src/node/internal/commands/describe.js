@@ -4,6 +4,7 @@
 const { HOME_ROOT, homePlace } = require("internal:commands/home");
 const { ROOT } = require("internal:cwd");
 const { PIECE_BYTES, indexesOf } = require("internal:workspace/contents");
+const moves = require("internal:workspace/moves");
 const { changes, touches } = require("internal:workspace/nodes");
 const { root } = require("internal:workspace/paths");
 
@@ -32,7 +33,7 @@ const { root } = require("internal:workspace/paths");
  * @property {{}} [removed]
  *
  * @typedef {{ depth: number, name: string, kind: EntryKinds }} Entry
- * @typedef {{ packs: string[], entries: Entry[] }} Tree
+ * @typedef {{ packs: string[], entries: Entry[], moves?: import("../workspace/moves").Move[] }} Tree
  */
 
 /** `DEPTH_MAX` in `tree.rs`. The node rejects a deeper entry, so the walk need not go further. */
@@ -135,6 +136,12 @@ class Description {
   }
 }
 
+/** Makes a path relative to a checkout. The node ignores one outside its roots. @param {string} path */
+const inCheckout = (path) => {
+  const relative = path.startsWith("/home/") ? path.replace(/^\/home\/user\//, `${HOME_ROOT}/`) : path.slice(1);
+  return relative.toWellFormed();
+};
+
 /**
  * Describes what has changed after `since`, or the whole workspace if that is undefined.
  * @param {Version | undefined} since
@@ -157,5 +164,6 @@ exports.describe = (since, persistsTmp) => {
   let description = walk(new Set());
   // The node recreates a listed file, so its names outside a moved directory must be linked again.
   if (since !== undefined && description.linked.size > 0) description = walk(description.linked);
-  return { tree: { packs: [...description.packs.keys()], entries: description.entries }, body: description.body };
+  const renames = moves.after(since?.touches ?? Infinity).map((move) => ({ ...move, from: inCheckout(move.from), to: inCheckout(move.to) }));
+  return { tree: { packs: [...description.packs.keys()], entries: description.entries, moves: renames }, body: description.body };
 };

@@ -1,6 +1,8 @@
 // What the heap knows about the session's kept processes. They live on one node, so after a fork or a failover only
 // this record is left, and it names them in the warning.
 
+const moves = require("internal:workspace/moves");
+
 const { shared } = host;
 
 /** @typedef {import("./describe").Version} Version */
@@ -33,6 +35,7 @@ exports.keep = (processes, token, version) => {
   if (processes.length > 0 || names === undefined) names = [...new Set(processes.map(({ name }) => name))];
   knownCause = undefined;
   states.clear();
+  moves.reset();
   if (token !== null) states.set(token, version);
   shared[internal.KEPT_PROCESSES] = 1;
 };
@@ -42,6 +45,7 @@ const forget = () => {
   names = undefined;
   knownCause = undefined;
   states.clear();
+  moves.reset();
   shared[internal.KEPT_PROCESSES] = 0;
 };
 exports.forget = forget;
@@ -51,9 +55,10 @@ exports.forget = forget;
  * script too, because the reply to an upload may reach nobody. `warnings.rs` in the node writes the same text.
  * @param {string | null | undefined} cause
  * @param {boolean} isScript
+ * @param {string[]} [namesAtReset] from the node, because a reset can lead to a heap that predates the processes
  */
-exports.lose = (cause, isScript) => {
-  const lost = names;
+exports.lose = (cause, isScript, namesAtReset) => {
+  const lost = namesAtReset?.length ? namesAtReset : names;
   const reason = knownCause ?? cause ?? UNKNOWN_CAUSE;
   if (lost === undefined) return;
   const subject = `the session's background processes (${lost.join(", ")})`;

@@ -117,7 +117,7 @@ exports.RemoteCommand = class {
     if (opened.is_busy) return undefined;
     this.#isJoined = opened.is_kept === true;
     if (purpose !== "program" && !opened.is_replay) {
-      if (!this.#isJoined) kept.lose(opened.lost, isCommand);
+      if (!this.#isJoined) kept.lose(opened.lost, isCommand, opened.lost_names);
       if (!this.#isJoined && !isCommand) return { end: undefined };
       kept.options.persistsTmp = opened.persist_tmp === true;
     }

@@ -115,6 +115,9 @@ exports.changes = () => changes;
 /** How often a node was created or touched. */
 exports.touches = () => touches;
 
+/** The number of the newest node. */
+exports.lastNumber = () => lastNumber;
+
 /** How often a directory has got a name, or lost one. */
 exports.changesOfNames = () => changesOfNames;
 

@@ -185,6 +185,7 @@ exports.move = (from, to) => {
   if (other !== undefined) remove(target);
   remove(source);
   add(target, node);
+  if (host.shared[internal.KEPT_PROCESSES] !== 0) require("internal:workspace/moves").record(source, target, node);
   if (other !== undefined) release(other);
 };
 

@@ -168,13 +168,9 @@ impl LiveCommands {
 
     pub(super) async fn hold(&self, tokens: &[String]) -> Result<(Hold, String), EndCause> {
         let session = self.session.ok_or(EndCause::Unknown)?;
-        let Some(kept) = self.node.kept.get(&session) else {
+        let Some(kept) = self.node.checked_kept(&session).await else {
             return Err(self.node.kept.cause(&session));
         };
-        // A reset can lead back to a heap that knows the sandbox's last state.
-        if self.node.tenure(&session).await.as_ref() != Some(&kept.tenure) {
-            kept.end(EndCause::SessionChanged);
-        }
         Hold::acquire(kept, tokens).await
     }
 

@@ -1,7 +1,7 @@
 //! Ends a kept sandbox when its session, its node or a limit requires that.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use base::names::Name;
@@ -12,7 +12,7 @@ use common::caller::Owner;
 use sessions::SessionId;
 use stored_data::quotas::QuotaError;
 
-use super::{Kept, locked};
+use super::{Kept, distinct_names, locked};
 use crate::run::commands::Commands;
 
 const CHECK_PERIOD: Duration = Duration::from_millis(200);
@@ -44,12 +44,27 @@ pub(in crate::run::commands) enum EndCause {
     Quota(QuotaError),
     #[error("their files could not be stored: {0}")]
     Files(String),
-    #[error("the session was reset, or moved to another node or owner")]
+    #[error("the session was reset or migrated")]
+    Reset {
+        /// The processes, until a run has been told of them.
+        unreported: Arc<Mutex<Vec<String>>>,
+    },
+    #[error("the session was deleted, or moved to another node or owner")]
     SessionChanged,
     #[error("their node was drained or stopped, or lost contact with its cluster")]
     NodeLeft,
     #[error("their agent had finished")]
     AgentFinished,
+}
+
+impl EndCause {
+    /// The processes that a reset has ended, for the first run that asks.
+    pub fn take_names(&self) -> Vec<String> {
+        match self {
+            Self::Reset { unreported } => std::mem::take(&mut locked(unreported)),
+            _ => Vec::new(),
+        }
+    }
 }
 
 /// What must stay the same for a session to keep its processes. Its fence does not qualify, because the end of a
@@ -118,6 +133,23 @@ impl Kept {
         }
     }
 
+    async fn check_tenure(&self, node: &Commands) -> Option<EndCause> {
+        let record = node
+            .cluster
+            .as_ref()?
+            .state()
+            .session(&self.session.0)
+            .await;
+        let Some(tenure) = record.ok()?.as_ref().map(Tenure::of) else {
+            return Some(EndCause::SessionChanged);
+        };
+        if tenure.reset_ms != self.tenure.reset_ms {
+            let unreported = Arc::new(distinct_names(&locked(&self.processes)).into());
+            return Some(EndCause::Reset { unreported });
+        }
+        (tenure != self.tenure).then_some(EndCause::SessionChanged)
+    }
+
     async fn check(&self, node: &Commands) -> Option<EndCause> {
         self.meter.report_cpu_time(self.sandbox.cpu_time());
         if let Err(error) = self.meter.check_cpu_quota() {
@@ -125,10 +157,8 @@ impl Kept {
         }
         let cluster = node.cluster.as_ref()?;
         let state = cluster.state();
-        if let Ok(record) = state.session(&self.session.0).await
-            && record.is_none_or(|record| Tenure::of(&record) != self.tenure)
-        {
-            return Some(EndCause::SessionChanged);
+        if let Some(cause) = self.check_tenure(node).await {
+            return Some(cause);
         }
         // Another node may have taken the session over. A single node only finds its lease late when it is overloaded.
         if !cluster.holds_lease() && state.known_nodes().len() > 1 {
@@ -156,6 +186,15 @@ impl Kept {
 }
 
 impl Commands {
+    /// The session's sandbox, which may be ending. It is ended here if the session has changed since its last check.
+    pub(super) async fn checked_kept(&self, session: &SessionId) -> Option<Arc<Kept>> {
+        let kept = self.kept.get(session)?;
+        if let Some(cause) = kept.check_tenure(self).await {
+            kept.end(cause);
+        }
+        Some(kept)
+    }
+
     /// `None` if the session does not exist, or cannot be read.
     pub(super) async fn tenure(&self, session: &SessionId) -> Option<Tenure> {
         let record = self.cluster.as_ref()?.state().session(&session.0).await;

@@ -164,6 +164,17 @@ impl Kept {
     }
 }
 
+/// The names of processes, each once.
+pub(super) fn distinct_names(processes: &[KeptProcess]) -> Vec<String> {
+    let mut names = Vec::new();
+    for process in processes {
+        if !names.contains(&process.name) {
+            names.push(process.name.clone());
+        }
+    }
+    names
+}
+
 /// Those that listen are the last to be left out.
 fn listed(mut processes: Vec<ProcessInfo>) -> Vec<KeptProcess> {
     processes.sort_by_key(|process| process.ports.is_empty());

@@ -69,7 +69,7 @@ impl Commands {
     /// The session's kept processes on this node. Empty if it has none.
     #[boxed]
     pub async fn kept_processes(&self, session: &SessionId) -> Vec<KeptProcess> {
-        match self.kept.get(session) {
+        match self.checked_kept(session).await {
             Some(kept) if !kept.sandbox.is_ending() => listed(kept.sandbox.processes().await),
             _ => Vec::new(),
         }
@@ -90,8 +90,8 @@ impl Commands {
             return Err(PortError::Forbidden);
         }
         let kept = self
-            .kept
-            .get(session)
+            .checked_kept(session)
+            .await
             .filter(|kept| !kept.sandbox.is_ending());
         let kept = kept.ok_or(PortError::NoProcesses)?;
         if !self

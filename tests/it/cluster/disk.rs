@@ -354,6 +354,9 @@ async fn starts_on_full_disk_and_reclaims_deleted_sessions() {
         let body = json!({"code": large, "session": session});
         assert_eq!(exec(&fleet, 0, body).await.0, StatusCode::OK);
     }
+    // A reclaim spares the files of the last second.
+    let stored = std::time::Instant::now();
+    wait_until("the blobs to age", async || stored.elapsed().as_secs() > 0).await;
     let reserve = directory.join("reserve");
     wait_until("the reserve file to be allocated", async || {
         reserve.metadata().is_ok_and(|file| file.len() > 0)

@@ -164,6 +164,8 @@ exports.describe = (since, persistsTmp) => {
   let description = walk(new Set());
   // The node recreates a listed file, so its names outside a moved directory must be linked again.
   if (since !== undefined && description.linked.size > 0) description = walk(description.linked);
-  const renames = moves.after(since?.touches ?? Infinity).map((move) => ({ ...move, from: inCheckout(move.from), to: inCheckout(move.to) }));
+  /** @type {import("../workspace/moves").Move[]} */
+  const recorded = moves.after(since?.touches ?? Infinity);
+  const renames = recorded.map(({ sequence, from, to }) => ({ sequence, from: inCheckout(from), to: inCheckout(to) }));
   return { tree: { packs: [...description.packs.keys()], entries: description.entries, moves: renames }, body: description.body };
 };

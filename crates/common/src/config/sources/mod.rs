@@ -2,5 +2,9 @@
 
 pub(super) mod file;
 pub(super) mod flag_syntax;
+#[allow(
+    rustdoc::broken_intra_doc_links,
+    reason = "the comments are help texts, which end in `[default: VALUE]`"
+)]
 pub(super) mod settings;
 pub(super) mod unknown_key;

@@ -4,7 +4,7 @@
 //! * `validation`: checks the issuer, audience and validity period. `person`: reads the user, role and team.
 //! * `keys`: the verification keys and their algorithms.
 //! * `issuer`: fetches and refreshes an issuer's keys; `discovery`: finds their URL; `web`: downloads documents.
-//! * [`TokenError`]: why a token is rejected. The sender learns the reason only if the token is authentic.
+//! * `TokenError`: why a token is rejected. The sender learns the reason only if the token is authentic.
 
 mod cache;
 mod discovery;
@@ -102,7 +102,7 @@ impl Tokens {
     /// Verifies a token and returns its identity. A cached token takes microseconds.
     ///
     /// # Errors
-    /// The token is rejected, or the issuer's keys are unavailable ([`TokenError::is_server_fault`]).
+    /// The token is rejected, or the issuer's keys are unavailable (`TokenError::is_server_fault`).
     pub async fn identify(&self, token: &str) -> Result<VerifiedToken, TokenError> {
         if token.len() > TOKEN_BYTES_MAX {
             return Err(TokenError::TooLong {

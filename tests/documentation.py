@@ -27,7 +27,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
 # tests/product/tutorials runs the first two pages and the tutorials, and tests/interop/counterparts/test_examples.py the others.
 RUN_ELSEWHERE = {"production.md", "python.md", "agents.md", "approvals.md", "commands.md", "git.md", "mcp-servers.md", "models.md",
-                 "projects.md", "tools.md"}
+                 "projects.md", "tools.md", "background.md"}
 PAGES = [ROOT / "README.md", *sorted(page for page in DOCS.glob("*.md") if page.name not in RUN_ELSEWHERE)]
 REFERENCE = {DOCS / f"{name}.md" for name in ("api", "configuration", "errors", "metrics", "problems", "settings")}
 WRITTEN = sorted(set(DOCS.rglob("*.md")) - REFERENCE)

@@ -65,7 +65,8 @@ class ExampleTests(CounterpartCase):
         project, server, *_ = blocks_of("tutorials/coding-agent")
         commit = "(cd projects/shop; git init; git add .; git -c user.name=test -c user.email=test@localhost commit -m Start)\n"
         check = "git show fix-total:cart.py\n", "…price * quantity…"
-        self.follow(project, (commit, ""), server, *blocks_of("models", "commands", "agents", "projects", "git"), check)
+        pages = blocks_of("models", "commands", "background", "agents", "projects", "git")
+        self.follow(project, (commit, ""), server, *pages, check)
 
     def test_mcp_servers_and_tools(self):
         install = f"cp {SERVERS}/package.json .; ln -s {SERVERS}/node_modules; printf 'offline=true\\nupdate-notifier=false' >.npmrc\n"

@@ -138,7 +138,9 @@ def test_postgresql(workspace: Workspace) -> None:
 
 
 def test_uvicorn_reload(workspace: Workspace) -> None:
-    application = """async def app(scope, receive, send):
+    # uvicorn misses an edit before its first poll, 0.25 s after each start.
+    application = """import time; time.sleep(2)
+async def app(scope, receive, send):
     await send({{"type": "http.response.start", "status": 200}})
     await send({{"type": "http.response.body", "body": b"{}"}})"""
     command = f"PYTHONPATH={PYTHON_PACKAGES} python3 -m uvicorn app:app --reload --lifespan off &"

@@ -39,7 +39,11 @@ pub(super) fn summary(features: Features<'_>) -> String {
     }
     let others = [
         (features.hosts.is_some(), "network (fetch)"),
-        (!features.secrets.is_empty(), "secrets"),
+        (features.tcp.is_some(), "databases"),
+        (
+            features.secrets.iter().any(|secret| !secret.is_login),
+            "secrets",
+        ),
         (features.packages.is_some(), "npm packages"),
         (features.commands.is_some(), "shell commands"),
     ];

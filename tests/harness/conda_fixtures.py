@@ -14,10 +14,14 @@ PACKAGES = {
     "grpcurl": "grpcurl=1.9.3",
     "minio": "minio-server=2025.01.20.14.49.07",
     "mise": "mise=2026.4.3",
+    "mongod": "mongodb=8.3.7",
+    "mysqld": "mysql-server=9.6.0",
     "nginx": "nginx=1.31.1",
     "node": "nodejs=24.16.0",
     "ollama": "ollama=0.24.0=cpu_hacd46da_0",
+    "postgres": "postgresql=18.6",
     "traefik": "traefik=3.7.1",
+    "valkey-server": "valkey-server=9.1.0",
     "weed": "seaweedfs=4.18",
 }
 

@@ -85,7 +85,7 @@ impl CommandPolicy {
             Kind::MarkRun(_)                  => (Wait,   Allow,  RunMarkers.level()),
             // Tasks.
             Kind::CreateTask(create)          => (Wait,   Refuse, create_task_level(create)),
-            Kind::TaskCallsOut(_)             => (Wait,   Refuse, Egress.level()),
+            Kind::TaskCallsOut(command)       => (Wait,   Refuse, Egress.level().max(used(!command.connection.is_empty(), ConnectionWrites))),
             Kind::TaskStep(step)              => (Wait,   Refuse, step_level(step)),
             Kind::TellTask(_)                 => (Wait,   Refuse, Programs.level()),
             Kind::DecideApproval(decide)      => (Wait,   Refuse, approval_level(decide)),

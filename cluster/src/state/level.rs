@@ -111,6 +111,8 @@ pub enum Feature {
     CompressedPacks,
     /// The processes of a `bash` run can outlive it, and any node forwards connections to their ports.
     KeptProcesses,
+    /// A durable program records the TCP connections that it has written to since its last step.
+    ConnectionWrites,
 }
 
 impl Feature {
@@ -158,7 +160,7 @@ impl Feature {
             | Self::VersionedBuckets
             | Self::MigrationObstacles
             | Self::CompressedPacks => 12,
-            Self::KeptProcesses => 13,
+            Self::KeptProcesses | Self::ConnectionWrites => 13,
         }
     }
 }

@@ -38,7 +38,7 @@ pub use self::apply::{
     SETTING_VALUE_BYTES_MAX, TAG_VALUE_BYTES_MAX, TASK_INPUT_BYTES_MAX, TASK_OPTIONS_BYTES_MAX,
     TASK_REQUEST_BYTES_MAX, are_labels, open_approvals,
 };
-pub use self::apply::{DETACHED_MAX, KEY_TTL_MS, PACKED_COMMITS_MAX, PURGED_MAX};
+pub use self::apply::{CONNECTIONS_CALL, DETACHED_MAX, KEY_TTL_MS, PACKED_COMMITS_MAX, PURGED_MAX};
 pub use self::apply::{OWNER_TEMPLATES_MAX, TEMPLATES_MAX};
 pub use self::callers::CallerKeys;
 pub use self::command_policy::{Archiving, CommandPolicy, LowDisk};

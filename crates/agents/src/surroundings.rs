@@ -8,7 +8,7 @@ use runs::run::{Allowlists, default_limits, python_defaults};
 use sessions::SessionInfo;
 
 use super::{Agents, tool_role};
-use crate::code_tool::Permissions;
+use crate::code_tool::{Permissions, TcpAccess};
 
 /// The programs that models reach for. Knowing that one is missing saves a turn.
 const PROGRAMS: [&str; 28] = [
@@ -82,6 +82,17 @@ impl Agents {
             &commands.allow_net,
             &workspace.allow_net,
         ));
+        let tcp = TcpAccess::new(
+            &commands.net_rules(),
+            &config.net.secrets,
+            &workspace.allow_net,
+        );
+        if !tcp.is_empty() {
+            notes.push(format!(
+                "In bash:{}",
+                tcp.describe_for_commands().replace('\n', " ")
+            ));
+        }
         notes.push(time_limit(
             "bash",
             commands.timeout.as_millis(),

@@ -21,7 +21,7 @@ pub(super) fn is_safe(method: &str) -> bool {
 /// Summary of one network call of a run. It contains no query string and no secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ToSchema)]
 pub struct CallRecord {
-    /// The HTTP method, `WEBSOCKET`, or the MCP method `tools/call` or `tools/list`.
+    /// The HTTP method, `WEBSOCKET`, `TCP`, or the MCP method `tools/call` or `tools/list`.
     pub method: String,
     /// The host, with the port unless that is the scheme's default. For a tool call, `server.tool`.
     pub host: String,
@@ -56,6 +56,7 @@ pub struct CallLogEntry {
     begun: Instant,
     pub(super) repeats: Arc<RunRepeats>,
     has_side_effect: AtomicBool,
+    is_hidden_while_idle: AtomicBool,
     called_out: Arc<AtomicBool>,
     rule: OnceLock<Arc<str>>,
     target: OnceLock<(String, String)>,
@@ -73,6 +74,7 @@ impl CallLog {
             begun: Instant::now(),
             repeats: Arc::clone(&self.repeats),
             has_side_effect: AtomicBool::new(false),
+            is_hidden_while_idle: AtomicBool::new(false),
             called_out: Arc::clone(&self.called_out),
             rule: OnceLock::new(),
             target: OnceLock::new(),
@@ -103,7 +105,8 @@ impl CallLog {
     /// The current state of the first `REPORTED_CALLS_MAX` calls.
     pub fn records(&self) -> Vec<CallRecord> {
         let steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
-        steps.iter().map(|step| step.record()).collect()
+        let listed = steps.iter().filter(|step| !step.is_hidden());
+        listed.map(|step| step.record()).collect()
     }
 }
 
@@ -111,6 +114,18 @@ impl CallLogEntry {
     /// Records the method and the target host.
     pub fn set_target(&self, method: &str, host: &str) {
         let _ = self.target.set((method.to_owned(), host.to_owned()));
+    }
+
+    /// Leaves the call out of the log unless it transfers data or fails.
+    pub fn hide_while_idle(&self) {
+        self.is_hidden_while_idle.store(true, Ordering::Relaxed);
+    }
+
+    fn is_hidden(&self) -> bool {
+        self.is_hidden_while_idle.load(Ordering::Relaxed)
+            && self.error.get().is_none()
+            && self.sent.load(Ordering::Relaxed) == 0
+            && self.received.load(Ordering::Relaxed) == 0
     }
 
     /// Records the rule that allows the call.

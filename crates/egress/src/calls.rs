@@ -7,7 +7,7 @@ use supervisor::{CallHandler, CallMessage, ProtocolViolation, WorkerSender};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tracing::Instrument as _;
-use worker_protocol::{BodyChunk, Call};
+use worker_protocol::{BodyChunk, Call, Operation};
 
 use super::call_guard::CallGuard;
 use super::exchange::{ByteMeter, CallInput, CallOutput, Exchange};
@@ -119,10 +119,13 @@ impl RunCalls {
             Arc::clone(&self.received),
             Arc::clone(&step),
         );
-        if let Some(journal) = &self.call_context.journal {
+        // A connection outlives its run, so the replies of one run could not replay it.
+        let journal = self.call_context.journal.clone();
+        let journal = journal.filter(|_| call.operation() != Operation::Tcp);
+        if let Some(journal) = &journal {
             journal.record_call(&call);
         }
-        let to_run = to_run.with_journal(self.call_context.journal.clone());
+        let to_run = to_run.with_journal(journal);
         let may_call = self.call_context.may_call.as_ref();
         let may_call = may_call.map_or(Ok(()), |may_call| may_call());
         let request_bytes = call.request.len() + call.body.as_ref().map_or(0, Vec::len);

@@ -55,7 +55,17 @@ impl Egress {
             settings.proxies.validate()?;
         }
         let net = Net::new(settings, Arc::clone(&secrets))?;
-        Ok(Self::with_net(config, secrets, net))
+        let egress = Self::with_net(config, secrets, net);
+        for login in egress.secrets().logins() {
+            let to = &login.url.destination;
+            if !egress.0.policy.has_tcp_entry(to) {
+                tracing::warn!(
+                    secret = login.name,
+                    "code cannot use this login until --allow-net has tcp://{to}"
+                );
+            }
+        }
+        Ok(egress)
     }
 
     /// Creates an egress that uses `sockets` instead of the network, and no proxy. The fuzz targets use this.
@@ -114,6 +124,11 @@ impl Egress {
         self.0.secrets.names()
     }
 
+    /// The names of the secrets that have a placeholder, which are all but the logins.
+    pub fn placeholder_names(&self) -> Vec<String> {
+        self.0.secrets.placeholder_names()
+    }
+
     /// The secrets.
     pub fn secrets(&self) -> &Arc<Secrets> {
         &self.0.secrets
@@ -144,7 +159,13 @@ impl Egress {
         &self.0.net
     }
 
-    pub(super) fn limits(&self) -> &NetLimits {
+    /// Takes a permit for a connection that is kept between runs. Those get at most half of the node's permits.
+    pub fn permit_idle_connection(&self, owner: &Owner) -> Option<FairPermit> {
+        self.acquire_permit(owner, true).ok()
+    }
+
+    /// The limits on outbound calls.
+    pub fn limits(&self) -> &NetLimits {
         &self.0.limits
     }
 

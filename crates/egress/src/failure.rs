@@ -60,6 +60,8 @@ pub enum FailureCode {
     ApprovalDenied,
     /// The call needs a feature that a node of an older version lacks, so nothing was sent.
     OlderMember,
+    /// The node could not log in to a database with a secret.
+    LoginFailed,
 }
 
 impl FailureCode {
@@ -103,6 +105,7 @@ impl FailureCode {
             Self::ApprovalRequired => "approval_required",
             Self::ApprovalDenied => "approval_denied",
             Self::OlderMember => "older_member",
+            Self::LoginFailed => "login_failed",
         }
     }
 }

@@ -72,6 +72,11 @@ impl CallJournal {
         }
     }
 
+    /// Gives the journal up, because the run has received something that cannot be replayed.
+    pub fn discard(&self) {
+        self.update(usize::MAX, |_| {});
+    }
+
     /// Records a call. The request body is omitted, because a replay only needs the replies.
     pub(super) fn record_call(&self, call: &Call) {
         let call = Call {

@@ -1,6 +1,6 @@
 //! The tool bash, which runs a shell script on a session's files.
 
-use agents::code_tool::{Features, reachable_hosts};
+use agents::code_tool::{Features, TcpAccess, reachable_hosts};
 use common::config::{CommandsConfig, NetConfig};
 use rmcp::model::CallToolResult;
 use runs::run::{ExecutionRequest, Language, LimitOverrides, RunOptions, ScriptOptions};
@@ -78,10 +78,13 @@ pub(super) fn definition(config: &CommandsConfig, features: Features<'_>) -> Def
             rules: config.net_rules(),
             ..NetConfig::default()
         };
-        description.push_str(&format!(
-            " Through HTTPS_PROXY, commands can reach {}.",
-            reachable_hosts(&net).unwrap_or_default()
-        ));
+        if let Some(hosts) = reachable_hosts(&net) {
+            description.push_str(&format!(
+                " Through HTTPS_PROXY, commands can reach {hosts}."
+            ));
+        }
+        let tcp = TcpAccess::new(&net.rules, features.secrets, &[]);
+        description.push_str(&tcp.describe_for_commands());
     }
     let input = input(properties, &["command"]);
     tool::<ExecutionBody>("bash", "Run a shell command", description, input)

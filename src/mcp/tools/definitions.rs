@@ -325,6 +325,7 @@ mod tests {
             hosts: hosts.clone(),
             places: Vec::new(),
             aws4_key_id: None,
+            is_login: false,
         };
         let reachable = code_tool::reachable_hosts(&net);
         let mounts: Vec<_> = names.iter().map(mount).collect();

@@ -104,6 +104,12 @@ impl<'s> Evaluator<'_, 's, '_> {
                 && !left.holds_run
                 && !self.has_unfinished_function(&left)
             {
+                if self
+                    .prelude
+                    .awaits_server(self.scope, self.is_top_level_async)
+                {
+                    continue;
+                }
                 // A disposal may be what clears an interval or closes a connection, so it precedes their grace period.
                 if self.prelude.has_resources(self.scope) {
                     if self.prelude.run_before_end_hooks(self.scope) {

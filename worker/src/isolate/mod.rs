@@ -1,6 +1,7 @@
 //! The worker's V8 instance: one isolate with one context.
 
 mod cleanup;
+mod connections;
 mod cpp_vector;
 mod deadline;
 mod drain;

@@ -16,8 +16,12 @@ const MILLISECOND_NS: i64 = 1_000_000;
 
 impl<'s> Evaluator<'_, 's, '_> {
     /// Decides whether the run pauses now. `next_ms` is the time until the next timer, or negative if there is none.
-    pub(super) fn pauses(&self, run: &Run, left: &PendingWork, next_ms: f64) -> Option<Paused> {
+    pub(super) fn pauses(&mut self, run: &Run, left: &PendingWork, next_ms: f64) -> Option<Paused> {
         let terms = run.program.as_deref()?;
+        let has_other_wait = left.sleeps || left.signals || left.timeouts || left.calls;
+        let next_ms = self
+            .prelude
+            .next_wake_ms(self.scope, next_ms, has_other_wait);
         let only_waits = !left.calls && !left.waiters && next_ms != 0.0;
         let is_long = next_ms < 0.0 || next_ms >= terms.park_ms as f64;
         let is_idle = only_waits && is_long && !left.connections && !left.deliverable_signal;
@@ -44,6 +48,7 @@ impl<'s> Evaluator<'_, 's, '_> {
 
     /// Saves the program's state for a pause. Returns whether all frames from the node have been handled.
     pub(super) fn pause(&mut self, result: Option<v8::Local<'s, v8::Value>>) -> bool {
+        self.prelude.leave_connections(self.scope, false);
         blocking_calls::ask(BlockingCall {
             topic: Topic::Pause.into(),
             ..BlockingCall::default()
@@ -102,6 +107,7 @@ impl<'s> Evaluator<'_, 's, '_> {
         Prelude::notify_program(self.scope, ProgramEvent::Resumes);
         // The node sends call frames only to a worker that has sent one. No call has id 0, so this closes nothing.
         channel::send(from_worker::Frame::Close(Close::default()));
+        self.resume_connections();
         let words = paused.words.into_iter().map(|word| (0, Some(word)));
         let mail = terms
             .mail

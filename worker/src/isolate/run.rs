@@ -149,6 +149,9 @@ impl<'s> Evaluator<'_, 's, '_> {
             self.prelude.end_files(self.scope, files, &mut done);
             return done;
         }
+        if !run.program.as_ref().is_some_and(|terms| terms.resumes) {
+            self.resume_connections();
+        }
         let settled = match (run.program.as_deref(), &run.python_source) {
             (Some(terms), _) if terms.resumes => self.resume(terms),
             (_, Some(source)) => Ok(Some(self.start_python(source, run))),
@@ -172,6 +175,7 @@ impl<'s> Evaluator<'_, 's, '_> {
             Err(failure) => Err(failure),
         };
         let outcome = self.run_end_hooks(outcome);
+        self.prelude.leave_connections(self.scope, true);
         self.end_calls(&mut done.warnings);
         self.warn_of_skipped_cleanup(&mut done.warnings);
         let exit = self.state.exit.take();

@@ -19,7 +19,7 @@ const codes = {
 };
 const names = "lookupService resolve resolve4 resolve6 resolveAny resolveCaa resolveCname resolveMx resolveNaptr " +
   "resolveNs resolvePtr resolveSoa resolveSrv resolveTxt reverse setServers";
-const instead = "names are looked up when a request is made. Use fetch; a protocol that needs raw TCP belongs in an MCP server or a client tool";
+const instead = "names are looked up when a request is made. Use fetch; for another protocol, start the server with --allow-net tcp://HOST:PORT";
 
 /** Returns what `dns.promises.lookup` resolves to, or the error for a name that cannot exist. */
 const lookUp = (hostname, options) => {

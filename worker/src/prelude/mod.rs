@@ -4,6 +4,7 @@
 //! `internal` is an object that the files share with each other and with this module. User code can see neither.
 
 mod calls;
+mod connections;
 mod diagnosis;
 mod files;
 mod host;

@@ -42,6 +42,8 @@ pub enum LoopFlag {
     RunHooks = 2,
     /// This run or an earlier one has added a listener for `exit` or `beforeExit`.
     ExitListeners = 4,
+    /// The heap has TCP connections, or timers that go on with them.
+    Connections = 8,
 }
 
 /// An array of 32-bit words, outside V8's heap, that both Rust and JavaScript access.

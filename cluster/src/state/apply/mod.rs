@@ -63,6 +63,7 @@ pub use self::limits::{
     TASK_INPUT_BYTES_MAX, TASK_OPTIONS_BYTES_MAX, TASK_REQUEST_BYTES_MAX, labels as are_labels,
 };
 pub use self::notifications::NOTIFICATIONS_MAX;
+pub use self::programs::CONNECTIONS_CALL;
 pub use self::purge::PURGED_MAX;
 pub(super) use self::task_rows::is_live as is_live_task;
 pub use self::templates::{OWNER_TEMPLATES_MAX, TEMPLATES_MAX};

@@ -9,6 +9,7 @@
 //! | with `follows` (a cut) | the commit has a parent, or the program started in a session | CONFLICT |
 //! | | otherwise | also releases the steps before the previous cut |
 //! | with `wake_ms` | | also waits without a node until then; is due at once if there are unseen events |
+//! | TaskCallsOut with a connection | running with this fence, after a step | lists it in `under_way` until the next step |
 //! | FinishTask with a heap | the session is where the program started / has moved | moves it there / leaves it |
 //!
 //! A *cut* is a step whose commit holds the whole state and has no parent. A task references its last step and the step
@@ -25,6 +26,11 @@ use crate::proto::{
     self, EngineState, LetterKind, Reason, SessionRecord, TaskProgram, TaskRecord, TaskState,
 };
 use crate::state::table;
+
+/// The call id under which `under_way` lists connections. A worker counts its calls from 1.
+pub const CONNECTIONS_CALL: u32 = u32::MAX;
+/// Maximum length of a connection's description: a method, a host name and a port.
+const CONNECTION_BYTES_MAX: usize = 300;
 
 /// Maximum size of a task's record in bytes. Keeps the row below the snapshot format's row limit.
 const RECORD_BYTES_MAX: usize = 900 << 10;
@@ -127,6 +133,32 @@ pub(super) fn step<V: View>(
         }
     }
     task.program = Some(program);
+    write(rows, context, &before, task)
+}
+
+/// Records that the program writes to a connection after its last step, so that resuming there may repeat the write.
+pub(super) fn mark_connection_written<V: View>(
+    rows: &mut Transaction<V>,
+    context: &Context<'_>,
+    command: &proto::TaskCallsOut,
+) -> Result<Outcome, Abort> {
+    require(
+        command.connection.len() <= CONNECTION_BYTES_MAX,
+        Reason::Invalid,
+    )?;
+    let before = require_running(rows, &command.id, command.fence)?;
+    let mut task = before.clone();
+    let Some(program) = &mut task.program else {
+        return refuse(Reason::WrongState);
+    };
+    let written = proto::TaskCall {
+        call: CONNECTIONS_CALL,
+        what: command.connection.clone(),
+    };
+    if !program.under_way.contains(&written) {
+        program.under_way.push(written);
+    }
+    task.called_out = true;
     write(rows, context, &before, task)
 }
 

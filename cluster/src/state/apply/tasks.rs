@@ -295,6 +295,9 @@ pub(super) fn mark_called_out<V: View>(
     context: &Context<'_>,
     command: &proto::TaskCallsOut,
 ) -> Result<Outcome, Abort> {
+    if !command.connection.is_empty() {
+        return programs::mark_connection_written(rows, context, command);
+    }
     let before = require_task(rows, &command.id)?;
     if command.fence == 0 || command.fence != before.fence {
         return refuse_as(Reason::Fenced, before.fence);

@@ -225,7 +225,11 @@ async fn task_is_not_retried_after_external_call() {
         let fence = tasks.assign(id, 1).await;
         let calls = |fence| {
             let id = id.to_owned();
-            Kind::TaskCallsOut(proto::TaskCallsOut { id, fence })
+            Kind::TaskCallsOut(proto::TaskCallsOut {
+                id,
+                fence,
+                connection: String::new(),
+            })
         };
         // A command with the wrong fence is rejected.
         tasks.apply(calls(fence + 1)).await;

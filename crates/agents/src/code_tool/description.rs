@@ -78,7 +78,7 @@ fn describe(features: Features<'_>, wording: Wording<'_>) -> String {
         limits,
     } = wording;
     let network = network_access(features.hosts);
-    let secrets = secret_access(features.secrets, process_env);
+    let secrets = secret_access(features.secrets, process_env) + &features.databases();
     let tools = tool_access(features, search);
     let mounts = mount_access(features.mounts);
     let packages = package_access(features.packages);
@@ -187,6 +187,7 @@ mod tests {
                 hosts: vec![host("a.example")],
                 places: Vec::new(),
                 aws4_key_id: None,
+                is_login: false,
             }],
             ..Features::default()
         };

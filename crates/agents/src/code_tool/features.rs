@@ -10,8 +10,10 @@ use common::config::{
 use runs::run::Allowlists;
 use runs::tools;
 
+use super::{TcpAccess, is_tcp_entry};
+
 /// Approximate maximum length of each list in a description: hosts, secrets, mounts and packages.
-const LIST_BYTES_MAX: usize = 300;
+pub(super) const LIST_BYTES_MAX: usize = 300;
 /// Approximate maximum length of a list within one entry, such as the hosts of a secret.
 const INNER_LIST_BYTES_MAX: usize = 100;
 /// How a model that has no search tool finds the signatures of tools.
@@ -28,6 +30,8 @@ pub struct Features<'a> {
     pub is_persistent: bool,
     /// The hosts that `fetch` can reach, as listed by [`reachable_hosts`], or `None` if no host is allowed.
     pub hosts: Option<&'a str>,
+    /// The databases and other TCP servers that code can reach, or `None` if there is none.
+    pub tcp: Option<&'a TcpAccess>,
     /// The allowed npm packages, or `None` if packages are disabled.
     pub packages: Option<&'a [String]>,
     /// The mounted host directories.
@@ -50,6 +54,7 @@ impl Default for Features<'_> {
             has_python: false,
             is_persistent: true,
             hosts: None,
+            tcp: None,
             packages: None,
             mounts: &[],
             secrets: &[],
@@ -75,13 +80,21 @@ impl Features<'_> {
         }
     }
 
-    /// Describes the packages, mounts, secrets and MCP servers on one line, for an agent's system prompt.
+    /// Describes the databases for JavaScript on a line of their own, or returns an empty string.
+    pub(super) fn databases(self) -> String {
+        let describe =
+            |tcp: &TcpAccess| tcp.describe(process_env, "a driver such as pg, mysql2 or ioredis");
+        self.tcp.map(describe).unwrap_or_default()
+    }
+
+    /// Describes the packages, mounts, secrets, databases and MCP servers on one line, for an agent's system prompt.
     pub(crate) fn summary(self) -> String {
         let text = format!(
-            "In run_js: {}. {}{}\n{}",
+            "In run_js: {}. {}{}{}\n{}",
             package_access(self.packages),
             mount_access(self.mounts),
             secret_access(self.secrets, process_env),
+            self.databases(),
             tool_access(self, SEARCH_IN_CODE),
         );
         text.trim_end().replace('\n', " ")
@@ -91,6 +104,7 @@ impl Features<'_> {
 /// The part of a node's features that depends on the caller and its allowlists.
 pub struct Permissions {
     hosts: Option<String>,
+    tcp: TcpAccess,
     servers: Vec<Arc<ServerConfig>>,
     may_run_commands: bool,
 }
@@ -100,6 +114,7 @@ impl Permissions {
     pub fn of_node(config: &Config) -> Self {
         Self {
             hosts: reachable_hosts(&config.net),
+            tcp: TcpAccess::new(&config.net.rules, &config.net.secrets, &[]),
             servers: config.tools.servers.clone(),
             may_run_commands: true,
         }
@@ -109,16 +124,19 @@ impl Permissions {
     pub fn of_caller(config: &Config, owner: &Owner, role: Role, allowlists: Allowlists) -> Self {
         let hosts = reachable_hosts(&config.net).and_then(|hosts| {
             allowlists.net.iter().try_fold(hosts, |hosts, list| {
-                let list = bounded_list(list.iter().cloned(), LIST_BYTES_MAX);
+                let entries = list.iter().filter(|entry| !is_tcp_entry(entry));
+                let list = bounded_list(entries.cloned(), LIST_BYTES_MAX);
                 (!list.is_empty()).then(|| format!("{hosts}; but of those only {list}"))
             })
         });
+        let tcp = TcpAccess::new(&config.net.rules, &config.net.secrets, &allowlists.net);
         let patterns = tools::parse_allowlists(allowlists.tool_lists());
         let servers = tools::usable_servers(&config.tools, owner, role, &patterns)
             .cloned()
             .collect();
         Self {
             hosts,
+            tcp,
             servers,
             may_run_commands: config
                 .commands
@@ -131,6 +149,7 @@ impl Permissions {
     pub fn features<'a>(&'a self, config: &'a Config) -> Features<'a> {
         Features {
             hosts: self.hosts.as_deref(),
+            tcp: Some(&self.tcp).filter(|tcp| !tcp.is_empty()),
             packages: config
                 .packages
                 .as_ref()
@@ -187,7 +206,7 @@ pub fn reachable_hosts(config: &NetConfig) -> Option<String> {
             } else {
                 ""
             };
-        let hosts = rule.hosts.iter();
+        let hosts = rule.hosts.iter().filter(|host| !host.is_tcp);
         hosts.map(move |host| host_name(host) + &restriction)
     });
     Some(bounded_list(hosts, LIST_BYTES_MAX)).filter(|list| !list.is_empty())
@@ -220,7 +239,8 @@ pub(super) fn process_env(name: &str) -> String {
 
 /// Describes the secrets on a line of their own, or returns an empty string if there are none.
 pub(super) fn secret_access(secrets: &[SecretConfig], expression: fn(&str) -> String) -> String {
-    let secrets = secrets.iter().map(|secret| {
+    let secrets = secrets.iter().filter(|secret| !secret.is_login);
+    let secrets = secrets.map(|secret| {
         let hosts = bounded_list(secret.hosts.iter().map(host_name), INNER_LIST_BYTES_MAX);
         format!("{} (for {hosts})", expression(&secret.name))
     });

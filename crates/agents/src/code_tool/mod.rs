@@ -1,7 +1,7 @@
 //! What a model reads about running code: the tool's description and the reply to a run. MCP, the client libraries
 //! and the coding agents all get these texts from here.
 //!
-//! * `features`: what a node and a caller may use, in sentences.
+//! * `features`: what a node and a caller may use, in sentences; `databases`: the same for TCP.
 //! * `description`: the description of `run_js`.
 //! * `python`: the description of `run_python`.
 //! * `definition`: the tool that a client library offers, for one caller, session and set of client tools.
@@ -9,6 +9,7 @@
 //! * `result_text`, `escapes`: make a result compact, and remove terminal sequences.
 
 mod causes;
+mod databases;
 mod definition;
 mod description;
 mod escapes;
@@ -18,6 +19,8 @@ mod reply;
 pub mod result_text;
 
 pub use self::causes::without_repeated_cause;
+pub use self::databases::TcpAccess;
+use self::databases::is_tcp_entry;
 pub use self::definition::{CodeTool, CodeToolDefinition};
 pub use self::description::{duration, run_js_description};
 pub use self::escapes::strip_escapes;

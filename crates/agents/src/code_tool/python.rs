@@ -3,6 +3,7 @@
 use common::config::{LimitOverrides, RunConfig};
 use runs::run::python_defaults;
 
+use super::TcpAccess;
 use super::description::duration;
 use super::features::{Features, bounded_list, mount_access, secret_access, server_names};
 
@@ -25,19 +26,25 @@ pub fn run_python_description(
         "Variables and files are discarded after the run."
     };
     let access = if has_run_js {
-        format!("{SAME_AS_RUN_JS} So are the arguments.")
+        format!(
+            "{SAME_AS_RUN_JS} So are the arguments.{}",
+            databases(features)
+        )
     } else {
         access(features, features.search_or(SEARCH_IN_PYTHON))
             + "\nThe argument `input` is the global `input`, and `files` maps paths to text."
     };
-    format!("{} {state}\n{access}", introduction(config))
+    format!(
+        "{} {state}\n{access}",
+        introduction(config, features.tcp.is_some())
+    )
 }
 
 /// Describes the tool of a coding agent, whose system prompt lists the features of `run_js`.
 pub(crate) fn agent_python_description(config: &RunConfig) -> String {
     format!(
-        "{} Variables and files persist between calls.\n{SAME_AS_RUN_JS}",
-        introduction(config)
+        "{} Variables and files persist between calls.\n{SAME_AS_RUN_JS} So are any databases.",
+        introduction(config, true)
     )
 }
 
@@ -56,14 +63,20 @@ pub(super) fn code_only_description(
     let defaults = python_defaults(config);
     format!(
         "{} {state}\n{}\nLong text is truncated, so filter in the code. The limits are {} and {} MB of memory.",
-        introduction(config),
+        introduction(config, features.tcp.is_some()),
         access(features, SEARCH_IN_PYTHON),
         duration(overrides.timeout_ms.unwrap_or(defaults.timeout_ms)),
         overrides.memory_mb.unwrap_or(defaults.memory_mb),
     )
 }
 
-fn introduction(config: &RunConfig) -> String {
+fn databases(features: Features<'_>) -> String {
+    let clients = "pandas.read_sql, SQLAlchemy or redis.from_url";
+    let describe = |tcp: &TcpAccess| tcp.describe(|name| format!("os.environ[{name:?}]"), clients);
+    features.tcp.map(describe).unwrap_or_default()
+}
+
+fn introduction(config: &RunConfig, may_have_sockets: bool) -> String {
     let packages = config.python.iter().flat_map(|python| {
         let preloaded = python.packages.preloaded.iter();
         let names = preloaded.map(|package| package.name.clone());
@@ -77,9 +90,14 @@ fn introduction(config: &RunConfig) -> String {
         })
     });
     let modules = std::iter::once("the standard library".to_owned()).chain(packages);
+    let limits = if may_have_sockets {
+        "Pools"
+    } else {
+        "There are no sockets, and pools"
+    };
     format!(
         "Runs Python like a notebook cell, and returns the last expression and printed output. A matplotlib figure \
-         becomes an image. You can import {}. There are no sockets, and pools run serially. Save files in /workspace. \
+         becomes an image. You can import {}. {limits} run serially. Save files in /workspace. \
          Pass int64 arrays to compiled libraries, whose own 32-bit integers can overflow silently.",
         bounded_list(modules, PACKAGES_BYTES_MAX)
     )
@@ -87,10 +105,11 @@ fn introduction(config: &RunConfig) -> String {
 
 fn access(features: Features<'_>, search: &str) -> String {
     let mut text = format!(
-        "{}\nNetwork: requests, httpx and urllib can reach {}.{}",
+        "{}\nNetwork: requests, httpx and urllib can reach {}.{}{}",
         mount_access(features.mounts),
         features.hosts.unwrap_or("no outside host"),
         secret_access(features.secrets, |name| format!("os.environ[{name:?}]")),
+        databases(features),
     );
     if !features.servers.is_empty() {
         text += &format!(

@@ -20,7 +20,7 @@ use super::layout::generated_files;
 use super::package_managers::{DOWNLOADS, NAMED_WORKSPACE_PARENT};
 use super::temporary::{self, MountPoints};
 use super::types::{CommandSpec, ExtraMount, WORKSPACE};
-use super::{BUBBLEWRAP_PROCESSES, Shared, proxy};
+use super::{BUBBLEWRAP_PROCESSES, Shared};
 
 /// Where the command's directories are staged for bubblewrap. Every system has this directory, and commands never see
 /// the host's contents of it, so covering it hides nothing.
@@ -124,7 +124,7 @@ pub(super) fn launch(
         scratch_options: &c_string(scratch_options)?,
         directories: &builder.directories,
         binds: &builder.binds,
-        listen_port: (!shared.config.allow_net.is_empty()).then_some(proxy::PORT),
+        listen_addresses: &shared.listen_addresses(),
         rlimits: &rlimits(limits),
         nice: NICE,
     })?;
@@ -240,7 +240,7 @@ impl Builder {
             }
         }
         self.add_empty_directory("/dev/shm")?;
-        for (path, contents) in generated_files()
+        for (path, contents) in generated_files(&shared.tcp_ports)
             .into_iter()
             .chain(tool_settings(&shared.config))
         {

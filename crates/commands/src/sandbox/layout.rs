@@ -201,7 +201,7 @@ pub(super) fn resolve(path: &Path) -> PathBuf {
 }
 
 /// Files that replace the host's, as pairs of a path and the contents.
-pub(super) fn generated_files() -> [(&'static str, String); 6] {
+pub(super) fn generated_files(tcp_ports: &super::TcpPorts) -> [(&'static str, String); 6] {
     let passwd = format!(
         "user:x:{INNER_ID}:{INNER_ID}::{HOME}:/bin/bash\nnobody:x:65534:65534::/:/bin/false\n"
     );
@@ -212,7 +212,7 @@ pub(super) fn generated_files() -> [(&'static str, String); 6] {
             "/etc/group",
             format!("user:x:{INNER_ID}:\nnogroup:x:65534:\n"),
         ),
-        ("/etc/hosts", hosts.to_owned()),
+        ("/etc/hosts", hosts.to_owned() + &tcp_ports.hosts_lines()),
         ("/etc/hostname", "sandbox\n".to_owned()),
         (
             "/etc/networks",

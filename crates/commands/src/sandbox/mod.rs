@@ -6,6 +6,7 @@
 //! * `watchdog`, built on `cgroup`, `processes` and `disk`: the limits.
 //! * `kept`: a sandbox that outlives its commands.
 //! * `proxy`: the only way out of the network namespace. `network_meter`: the attempts that bypass it.
+//! * `tcp_ports`: the proxy's listeners for `tcp://` entries.
 //! * `verify`: the attempts of `mcp-v8 sandbox`. `toolchains`: the survey of `mcp-v8 doctor`.
 
 mod cgroup;
@@ -21,6 +22,7 @@ mod processes;
 mod proxy;
 mod running;
 mod seccomp;
+mod tcp_ports;
 mod temporary;
 mod toolchains;
 mod types;
@@ -32,6 +34,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -54,6 +57,7 @@ pub(crate) use self::package_managers::is_tool_cache;
 pub use self::processes::ProcessInfo;
 use self::proxy::Proxy;
 pub use self::running::RunningCommand;
+use self::tcp_ports::TcpPorts;
 pub use self::toolchains::{HostEnvironment, Toolchain, ToolchainStatus, ToolchainSurvey};
 pub use self::types::{
     BeforeConnect, CommandSpec, Exit, ExtraMount, Finished, LimitExceeded, WORKSPACE,
@@ -81,6 +85,19 @@ struct Shared {
     cgroups: Option<CgroupTree>,
     egress: Egress,
     policy: Arc<Policy>,
+    tcp_ports: Arc<TcpPorts>,
+}
+
+impl Shared {
+    /// The addresses of the proxy: the one for HTTP, and then those of `tcp_ports`.
+    fn listen_addresses(&self) -> Vec<SocketAddrV4> {
+        if self.config.allow_net.is_empty() {
+            return Vec::new();
+        }
+        let others = self.tcp_ports.ports.iter().map(|port| port.address);
+        let for_http = SocketAddrV4::new(Ipv4Addr::LOCALHOST, proxy::PORT);
+        std::iter::once(for_http).chain(others).collect()
+    }
 }
 
 impl Sandbox {
@@ -103,18 +120,27 @@ impl Sandbox {
             rules: config.net_rules(),
             ..NetConfig::default()
         };
+        let policy = Arc::new(Policy::new(&net));
+        let tcp_ports = Arc::new(TcpPorts::new(&config, &policy, &egress));
+        let mut base_environment = layout::base_environment(&config);
+        for (name, url) in &tcp_ports.variables {
+            base_environment
+                .entry(name.clone())
+                .or_insert_with(|| url.clone());
+        }
         let is_root = rustix::process::geteuid().is_root();
         let sandbox = Self(Arc::new(Shared {
             bubblewrap,
             lacks_disable_userns,
             host_ids: is_root.then_some((config.user_id, config.group_id)),
             layout,
-            base_environment: layout::base_environment(&config),
+            base_environment,
             package_managers: PackageManagers::new(&config),
             seccomp_filters: seccomp_filters.map_err(|it| StartError::Seccomp(it.to_string()))?,
             cgroups,
             egress,
-            policy: Arc::new(Policy::new(&net)),
+            policy,
+            tcp_ports,
             config,
         }));
         let probed = sandbox.probe(data_directory).await;
@@ -171,6 +197,7 @@ impl Sandbox {
         let proxy = Proxy::new(
             self.0.egress.clone(),
             policy,
+            Arc::clone(&self.0.tcp_ports),
             spec.before_connect.clone(),
             spec.lease.clone(),
         );

@@ -1,11 +1,13 @@
-//! The HTTP proxy through which a command reaches the hosts in `[commands] allow-net`.
+//! The proxy through which a command reaches the hosts in `[commands] allow-net`.
 //!
 //! The listening socket is in the command's network namespace, and the node connects from its own. The proxy tunnels
-//! `CONNECT` requests and forwards plain HTTP. It inserts no secrets, and does not look inside a tunnel.
+//! `CONNECT` requests and forwards plain HTTP. It inserts no secrets, and does not look inside a tunnel. Each `tcp://`
+//! entry has a further listener, whose connections are relayed.
 
 use std::convert::Infallible;
 use std::io;
-use std::os::fd::OwnedFd;
+use std::net::Ipv4Addr;
+use std::os::fd::{AsFd as _, OwnedFd};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -15,19 +17,21 @@ use bytes::Bytes;
 use common::net::proxy::Proxy as ParentProxy;
 use egress::policy::{Destination, Policy};
 use egress::{Egress, Failure, FailureCode, TaskLease};
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use http_body_util::{Either, Full};
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, HOST, HeaderValue, PROXY_AUTHORIZATION};
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode, Uri, client, server};
 use hyper_util::rt::TokioIo;
+use tcp::Target;
 use tokio::io::{AsyncRead, AsyncWrite, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 use url::Url;
 
+use super::tcp_ports::{TcpPort, TcpPorts};
 use super::types::BeforeConnect;
 
 /// The proxy's port inside the sandbox. It is above the ephemeral range, and unlikely to be a test server's.
@@ -48,6 +52,7 @@ pub(super) struct Proxy {
     egress: Egress,
     /// `[commands] allow-net`, narrowed by the session and the request.
     policy: Arc<Policy>,
+    tcp_ports: Arc<TcpPorts>,
     before_connect: Option<BeforeConnect>,
     lease: TaskLease,
     denials: Mutex<Vec<String>>,
@@ -58,12 +63,14 @@ impl Proxy {
     pub fn new(
         egress: Egress,
         policy: Arc<Policy>,
+        tcp_ports: Arc<TcpPorts>,
         before_connect: Option<BeforeConnect>,
         lease: TaskLease,
     ) -> Self {
         Self {
             egress,
             policy,
+            tcp_ports,
             before_connect,
             lease,
             denials: Mutex::default(),
@@ -71,11 +78,20 @@ impl Proxy {
         }
     }
 
-    /// Serves connections until the returned handle is dropped, which also closes them.
-    pub fn serve(self, listener: OwnedFd) -> io::Result<(Arc<Self>, AbortOnDropHandle<()>)> {
-        let listener = TcpListener::from_std(listener.into())?;
+    /// Serves connections until the returned handle is dropped, which also closes them. The first listener is for HTTP,
+    /// and the others are those of the TCP ports.
+    pub fn serve(self, listeners: Vec<OwnedFd>) -> io::Result<(Arc<Self>, AbortOnDropHandle<()>)> {
         let proxy = Arc::new(self);
-        let task = erased::spawn(Arc::clone(&proxy).accept(listener));
+        let ports = proxy.tcp_ports.ports.iter().cloned().map(Some);
+        let mut loops = Vec::new();
+        for (listener, port) in listeners
+            .into_iter()
+            .zip(std::iter::once(None).chain(ports))
+        {
+            let listener = TcpListener::from_std(listener.into())?;
+            loops.push(Arc::clone(&proxy).accept(listener, port));
+        }
+        let task = erased::spawn(async { drop(join_all(loops).await) });
         Ok((proxy, AbortOnDropHandle::new(task)))
     }
 
@@ -99,7 +115,15 @@ impl Proxy {
         self.connections.load(Ordering::SeqCst) > 0
     }
 
-    async fn accept(self: Arc<Self>, listener: TcpListener) {
+    /// Whether a TCP port has this number, at `address` or else at any.
+    pub fn has_tcp_port(&self, number: u16, address: Option<Ipv4Addr>) -> bool {
+        let mut listeners = self.tcp_ports.ports.iter().map(|port| port.address);
+        listeners.any(|listener| {
+            listener.port() == number && address.is_none_or(|address| address == *listener.ip())
+        })
+    }
+
+    async fn accept(self: Arc<Self>, listener: TcpListener, port: Option<TcpPort>) {
         let mut connections = JoinSet::new();
         loop {
             if connections.len() >= CONNECTIONS_MAX {
@@ -109,8 +133,14 @@ impl Proxy {
                 Ok((stream, _)) => {
                     let proxy = Arc::clone(&self);
                     proxy.connections.fetch_add(1, Ordering::SeqCst);
+                    // If this fails, the connection is only slower.
+                    let _ = stream.set_nodelay(true);
+                    let port = port.clone();
                     connections.spawn(async move {
-                        Arc::clone(&proxy).handle(stream).await;
+                        match port {
+                            None => Arc::clone(&proxy).handle(stream).await,
+                            Some(port) => proxy.handle_tcp(stream, &port).await,
+                        }
                         proxy.connections.fetch_sub(1, Ordering::SeqCst);
                     });
                 }
@@ -119,9 +149,51 @@ impl Proxy {
         }
     }
 
+    /// The command sees a failure as a closed connection, and its reply names the cause.
+    async fn handle_tcp(&self, stream: TcpStream, port: &TcpPort) {
+        // The duplicate keeps the connection open, so the command cannot end before the cause is recorded.
+        let _open = stream.as_fd().try_clone_to_owned();
+        match Box::pin(self.relay(stream, port)).await {
+            Err(failure) if failure.code != FailureCode::ConnectionLost => {
+                self.record_denial(&failure)
+            }
+            _ => {}
+        }
+    }
+
+    async fn relay(&self, stream: TcpStream, port: &TcpPort) -> Result<(), Failure> {
+        let target = Target::find(&self.egress, &port.host, port.address.port())?;
+        let to = &target.destination;
+        let denied = |why: &str| {
+            let message = format!("commands may not reach {to}: {why}");
+            Failure::new(FailureCode::NetworkDenied, message)
+        };
+        let permit = self.policy.permit_tcp(to).map_err(|_| {
+            denied(&format!(
+                "tcp://{to} must be in `allow-net` of [commands], and in any `allow_net` of the session or request"
+            ))
+        })?;
+        let node_policy = self.egress.policy(std::iter::empty());
+        let node_policy = node_policy.map_err(|error| denied(&error.to_string()))?;
+        target
+            .check_approval_rules(&self.egress, &node_policy)
+            .await?;
+        if let Some(before_connect) = &self.before_connect {
+            before_connect().await?;
+        }
+        let connected = target.connect(&self.egress, &permit).await;
+        let (server, _) = connected.map_err(|failure| match failure.code {
+            FailureCode::NetworkDenied => denied(&format!(
+                "its address is not allowed. For a private address, add a table [commands.net.NAME] with \
+                 `hosts = [\"tcp://{to}\"]` and `private = true`"
+            )),
+            _ => failure,
+        })?;
+        let server = Box::new(self.lease.guard(server));
+        target.serve_command(&self.egress, stream, server).await
+    }
+
     async fn handle(self: Arc<Self>, stream: TcpStream) {
-        // If this fails, the connection is only slower.
-        let _ = stream.set_nodelay(true);
         // HTTP/1 handles one request at a time, so a new transfer replaces a finished one.
         let current = Arc::new(Mutex::new(None));
         let service = service_fn(|request| {
@@ -236,11 +308,15 @@ impl Proxy {
         })
     }
 
-    fn refuse(&self, failure: &Failure) -> Response<Body> {
+    fn record_denial(&self, failure: &Failure) {
         let mut denials = self.denials.lock().unwrap_or_else(PoisonError::into_inner);
         if denials.len() < DENIALS_MAX && !denials.contains(&failure.message) {
             denials.push(failure.message.clone());
         }
+    }
+
+    fn refuse(&self, failure: &Failure) -> Response<Body> {
+        self.record_denial(failure);
         let body = Full::from(format!("{}\n", failure.message));
         let mut response = Response::new(Either::Right(body));
         *response.status_mut() = match failure.code {

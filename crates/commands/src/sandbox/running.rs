@@ -1,6 +1,7 @@
 //! A running command: the thread that starts, watches and reaps it, and the caller's handle.
 
 use std::io;
+use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -79,7 +80,7 @@ impl Drop for KillOnDrop {
 struct Handles {
     control: KillOnDrop,
     streams: Streams,
-    listener: Option<OwnedFd>,
+    listeners: Vec<OwnedFd>,
     network: NetworkMeter,
     exit: watch::Receiver<Option<Exit>>,
 }
@@ -110,7 +111,8 @@ impl RunningCommand {
     }
 
     fn new(handles: Handles, proxy: Proxy) -> io::Result<Self> {
-        let serving = handles.listener.map(|listener| proxy.serve(listener));
+        let has_network = !handles.listeners.is_empty();
+        let serving = has_network.then(|| proxy.serve(handles.listeners));
         let (proxy, proxy_task) = serving.transpose()?.unzip();
         Ok(Self {
             stdin: Some(pipe::Sender::from_owned_fd(handles.streams.stdin)?),
@@ -188,8 +190,14 @@ impl RunningCommand {
     pub fn listening_port(&self, except: &[u16]) -> Option<u16> {
         let ports = self.control.processes.listening_ports();
         ports
-            .filter(|port| *port != super::proxy::PORT && !except.contains(port))
+            .filter(|port| !self.is_proxy_port(*port, None) && !except.contains(port))
             .min()
+    }
+
+    /// Whether the node itself listens on a port: at `address`, or else at any.
+    pub(super) fn is_proxy_port(&self, port: u16, address: Option<Ipv4Addr>) -> bool {
+        let has_tcp_port = |proxy: &Proxy| proxy.has_tcp_port(port, address);
+        port == super::proxy::PORT || self.proxy.as_deref().is_some_and(has_tcp_port)
     }
 
     /// The command's failed attempts to use the network without the proxy.
@@ -266,7 +274,7 @@ fn supervise(
         init,
         proc_directory,
         scratch,
-        listener,
+        listeners,
     } = started;
     let kept_root = spec.persistent_root.as_ref().filter(|_| is_kept);
     let kept_root = kept_root.and_then(|root| root.canonicalize().ok());
@@ -291,7 +299,7 @@ fn supervise(
     let handles = Handles {
         control: KillOnDrop(Arc::clone(&control)),
         streams,
-        listener,
+        listeners,
         network,
         exit,
     };

@@ -144,6 +144,10 @@ fn describe_secret(secret: &SecretConfig) -> Value {
         SecretSource::File(path) => json!([canonical_path(path)]),
         SecretSource::Value(value) => json!(value.reveal()),
     };
+    // Tasks store the digest, so the description of other secrets must not change.
+    if secret.is_login {
+        return json!([secret.name, source, "login"]);
+    }
     json!([
         secret.name,
         source,

@@ -7,7 +7,7 @@ const DEFAULT_ENTRY: &str = "@default";
 /// The packages of the default set that the template imports.
 const PRELOADED: [&str; 3] = ["numpy", "pandas", "matplotlib"];
 /// The other packages of the default set, and their modules. A tool's description names the first ones.
-const ON_DEMAND: [(&str, &str); 29] = [
+const ON_DEMAND: [(&str, &str); 33] = [
     ("scipy", "scipy"),
     ("scikit-learn", "sklearn"),
     ("seaborn", "seaborn"),
@@ -31,8 +31,12 @@ const ON_DEMAND: [(&str, &str); 29] = [
     ("lxml", "lxml"),
     ("networkx", "networkx"),
     ("pdfplumber", "pdfplumber"),
+    ("pg8000", "pg8000"),
     ("pillow", "PIL"),
+    ("pymysql", "pymysql"),
     ("pyyaml", "yaml"),
+    ("redis", "redis"),
+    ("sqlalchemy", "sqlalchemy"),
     ("tabulate", "tabulate"),
     ("tqdm", "tqdm"),
     ("xlrd", "xlrd"),

@@ -81,20 +81,37 @@ pub fn read_ca_file(
 /// # Errors
 /// The crypto provider supports none of the default protocol versions.
 pub fn client_config(extra: Vec<CertificateDer<'static>>) -> Result<ClientConfig, Error> {
-    let provider = Arc::new(aws_lc_rs::default_provider());
+    client_config_with(system_verifier(extra))
+}
+
+/// A verifier that trusts the system's roots and `extra`. This blocks while it reads some hundred files.
+pub fn system_verifier(extra: Vec<CertificateDer<'static>>) -> Arc<dyn ServerCertVerifier> {
     let mut trusted = system_authorities();
     trusted.extend(extra);
+    verifier(trusted)
+}
+
+/// A verifier that trusts only the given certificates. It reports a wrong name only if the chain is valid.
+pub fn verifier(trusted: Vec<CertificateDer<'static>>) -> Arc<dyn ServerCertVerifier> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(trusted.iter().cloned());
-    let verifier = Verifier {
+    Arc::new(Verifier {
         roots,
         trusted,
-        algorithms: provider.signature_verification_algorithms,
-    };
+        algorithms: aws_lc_rs::default_provider().signature_verification_algorithms,
+    })
+}
+
+/// A client configuration with the given verifier.
+///
+/// # Errors
+/// The crypto provider supports none of the default protocol versions.
+pub fn client_config_with(verifier: Arc<dyn ServerCertVerifier>) -> Result<ClientConfig, Error> {
+    let provider = Arc::new(aws_lc_rs::default_provider());
     Ok(ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier))
+        .with_custom_certificate_verifier(verifier)
         .with_no_client_auth())
 }
 

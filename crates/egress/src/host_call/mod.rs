@@ -64,6 +64,9 @@ fn built_in(operation: i32) -> &'static dyn HostCall {
         Operation::Command => {
             &NotConfigured("commands are disabled on this node; start it with --allow-commands")
         }
+        Operation::Tcp => &NotConfigured(
+            "this node allows no TCP connections; start it with --allow-net tcp://HOST:PORT",
+        ),
         Operation::Unknown => &other::Unsupported,
     }
 }
@@ -84,7 +87,7 @@ impl CallShape {
     pub fn of(operation: i32) -> Self {
         match Operation::try_from(operation).unwrap_or(Operation::Unknown) {
             Operation::Fetch | Operation::Tool | Operation::Command => Self::Request,
-            Operation::WebSocket => Self::Connection,
+            Operation::WebSocket | Operation::Tcp => Self::Connection,
             Operation::Signal | Operation::Unknown => Self::Answer,
         }
     }

@@ -1,17 +1,32 @@
 //! The host calls that cannot be recovered: WebSockets, signals, and operations that this node does not know.
 
+use common::config::Effects;
 use futures::future::BoxFuture;
+use serde::Deserialize;
+use url::Url;
 
 use super::{ApprovalSubject, Effect, HostCall, StartedCall, approval};
-use crate::policy::Policy;
+use crate::net::WEB_SOCKET;
+use crate::policy::{Destination, Policy};
 use crate::{Failure, FailureCode};
 
 /// A WebSocket connection. Any message may have side effects.
 pub(super) struct WebSocket;
 
 impl HostCall for WebSocket {
-    fn effect(&self, _: &Policy, _: &str) -> Option<Effect> {
-        Some(Effect::unrepeatable("WebSocket"))
+    fn effect(&self, policy: &Policy, request: &str) -> Option<Effect> {
+        let Some((to, url)) = web_socket_target(request) else {
+            return Some(Effect::unrepeatable("WebSocket"));
+        };
+        let rule = policy.effects(&to, WEB_SOCKET, url.path());
+        Some(Effect {
+            // Even a safe WebSocket takes a step, because it cannot be repeated without the code.
+            rule: rule.unwrap_or(Effects {
+                safe: true,
+                ..Effects::default()
+            }),
+            ..Effect::unrepeatable(&format!("WebSocket {to}"))
+        })
     }
 
     fn approval(&self, policy: &Policy, request: &str, _: &[u8]) -> Option<ApprovalSubject> {
@@ -22,6 +37,16 @@ impl HostCall for WebSocket {
         let net = call.egress.net();
         Box::pin(net.web_socket(call.context, call.request, call.exchange, call.entry))
     }
+}
+
+fn web_socket_target(request: &str) -> Option<(Destination, Url)> {
+    #[derive(Deserialize)]
+    struct Target {
+        url: String,
+    }
+    let target: Target = serde_json::from_str(request).ok()?;
+    let url = Url::parse(&target.url).ok()?;
+    Some((Destination::of(&url)?, url))
 }
 
 /// A wait for a signal. A task answers it from its inbox, so it never leaves the node.

@@ -12,7 +12,7 @@ use crate::policy::{Destination, Policy, covers};
 use crate::{Failure, FailureCode};
 
 impl Net {
-    /// Checks a command's connection against the approval rules of `policy`.
+    /// Checks a command's tunnel or a TCP connection against the approval rules of `policy`.
     ///
     /// # Errors
     /// The destination is an alias of a host that needs approval, or DNS does not respond.
@@ -66,7 +66,11 @@ impl Net {
                 _ => false,
             };
             if is_alias {
-                let listed = common::config::HostEntry { hosts, port: None };
+                let listed = common::config::HostEntry {
+                    hosts,
+                    port: None,
+                    is_tcp: false,
+                };
                 let message = format!(
                     "nothing was sent: {to} leads to {listed}, which needs approval; use that host with `fetch` in a task"
                 );

@@ -49,6 +49,8 @@ struct Route {
     wire: Transport,
     /// Set if requests are sent to a forward proxy rather than through a tunnel. Holds the proxy's credentials.
     proxy: Option<Proxy>,
+    /// The destination's address, unless a proxy has resolved its name.
+    address: Option<IpAddr>,
 }
 
 impl Connector {
@@ -94,6 +96,19 @@ impl Connector {
         Ok((route.wire, route.proxy))
     }
 
+    /// Opens a TCP stream. Also returns the destination's address, unless a proxy has resolved its name.
+    ///
+    /// # Errors
+    /// The address is denied; DNS, TCP or the proxy fails; or the connect timeout expires.
+    pub async fn open_tcp(
+        &self,
+        to: &Destination,
+        permit: &Permit,
+    ) -> Result<(Transport, Option<IpAddr>), Failure> {
+        let route = self.with_timeout(to, self.route(to, permit, true)).await?;
+        Ok((route.wire, route.address))
+    }
+
     async fn with_timeout<T>(
         &self,
         to: &Destination,
@@ -136,7 +151,10 @@ impl Connector {
         let Some(proxy) = proxy else {
             let found = self.addresses(&to.host).await?;
             let stream = self.dial(found, to.port, &to.host, Some(permit)).await?;
+            let peer = stream.peer_addr();
+            let peer = peer.map_err(|error| fault::of_connect(&error, &to.host, to.port))?;
             return Ok(Route {
+                address: Some(peer.ip()),
                 wire: Box::new(stream),
                 proxy: None,
             });
@@ -159,6 +177,7 @@ impl Connector {
         Ok(Route {
             wire,
             proxy: Some(proxy).filter(|_| !is_tunnel),
+            address: to.address(),
         })
     }
 

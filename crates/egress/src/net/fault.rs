@@ -34,7 +34,7 @@ pub fn of_tls(error: &io::Error, host: &Host<String>) -> Failure {
         rustls::Error::InvalidCertificate(fault) => {
             format!(
                 "the certificate of {host} is not accepted: {}",
-                of_certificate(fault)
+                describe_certificate_error(fault)
             )
         }
         rustls::Error::InvalidMessage(_) => {
@@ -45,7 +45,8 @@ pub fn of_tls(error: &io::Error, host: &Host<String>) -> Failure {
     Failure::new(FailureCode::TlsFailed, message)
 }
 
-fn of_certificate(fault: &CertificateError) -> String {
+/// Why a certificate is not accepted, with the remedy.
+pub fn describe_certificate_error(fault: &CertificateError) -> String {
     match fault {
         CertificateError::UnknownIssuer => {
             "its issuer is unknown; add the CA certificate with --net-ca FILE".to_owned()

@@ -2,7 +2,7 @@
 //!
 //! * `fetch`, `web_socket`: the two operations available to scripts. `get`, `post`: the node's own requests.
 //! * `request`: validates a script's request. `upload`, `download`: stream the bodies in chunks.
-//! * `messages`: WebSocket messages. `tunnel`: raw connections for the proxy of shell commands.
+//! * `messages`: WebSocket messages. `tunnel`: raw connections, for TCP and the proxy of shell commands.
 //! * `connect`, built on `tls` and `sockets`: opens a connection to an address that the policy allows.
 //! * `connection`, `pool`: send a request on a connection, and keep idle connections for reuse.
 //! * `decode`: decompresses bodies. `fault`: converts errors into the failures that scripts see.
@@ -35,6 +35,8 @@ use common::config::NetConfig;
 pub use common::net::authorities::CaFileError as NetError;
 pub use common::net::proxy::Proxies;
 use connect::Connector;
+pub use connect::Transport;
+pub use fault::describe_certificate_error;
 pub use get::{Download, GetOutcome, Refusal, retry_after};
 use pool::Pool;
 pub(super) use request::OutgoingRequest;

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use base::erased::spawn_blocking;
-use common::net::authorities::{client_config, read_ca_file};
+use common::net::authorities::{client_config_with, read_ca_file, system_verifier};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::OnceCell;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::Error;
+use tokio_rustls::rustls::client::danger::ServerCertVerifier;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use url::Host;
 
@@ -33,6 +34,7 @@ struct Connectors {
     http: TlsConnector,
     /// Offers only HTTP/1.1, for upgrades and proxy tunnels.
     http1: TlsConnector,
+    verifier: Arc<dyn ServerCertVerifier>,
 }
 
 impl Tls {
@@ -57,6 +59,11 @@ impl Tls {
             made.map_err(io::Error::other)
         };
         self.ready.get_or_try_init(make).await
+    }
+
+    /// The verifier of certificates, for a client that performs its own handshake.
+    pub async fn verifier(&self) -> io::Result<Arc<dyn ServerCertVerifier>> {
+        Ok(Arc::clone(&self.ready().await?.verifier))
     }
 
     /// Performs the TLS handshake and verifies `host`. Returns the stream and whether HTTP/2 was negotiated.
@@ -88,13 +95,15 @@ impl Tls {
 
 impl Connectors {
     fn new(own: Vec<CertificateDer<'static>>) -> Result<Self, Error> {
-        let mut http1 = client_config(own)?;
+        let verifier = system_verifier(own);
+        let mut http1 = client_config_with(Arc::clone(&verifier))?;
         let mut http = http1.clone();
         http.alpn_protocols = HTTP.map(<[u8]>::to_vec).into();
         http1.alpn_protocols = vec![HTTP[1].to_vec()];
         Ok(Self {
             http: Arc::new(http).into(),
             http1: Arc::new(http1).into(),
+            verifier,
         })
     }
 }

@@ -40,6 +40,11 @@ pub fn address(to: &Destination, special: Option<SpecialRange>) -> Failure {
         (Host::Domain(name), Some(SpecialRange::Loopback)) if name == "localhost" => {
             format!(", {what}: {}", flag(to, false))
         }
+        (Host::Domain(_), _) if to.is_tcp => format!(
+            ", which resolves to {what}: add a rule to the --config file with `hosts = [\"tcp://{to}\"]` and \
+             `private = true`, or add tcp://NETWORK:{} for its network to --allow-net",
+            to.port
+        ),
         (Host::Domain(name), _) => format!(
             ", which resolves to {what}: add that address or its network to --allow-net, or add a rule to the \
              --config file with `hosts = [\"{name}\"]` and `private = true`"
@@ -64,7 +69,7 @@ pub fn by_proxy(to: &Destination, is_by_less: bool) -> Failure {
     let remedy = match is_by_less {
         true => format!(
             "`allow_net` of this session or request must include {}",
-            to.host
+            to.entry(to.is_tcp.then_some(to.port))
         ),
         false => flag(to, false),
     };

@@ -15,6 +15,8 @@ pub struct Destination {
     pub host: Host<String>,
     /// The port.
     pub port: u16,
+    /// Whether this is a TCP connection rather than an HTTP request. Only `tcp://` entries allow one.
+    pub is_tcp: bool,
 }
 
 impl Destination {
@@ -35,6 +37,24 @@ impl Destination {
             is_secure,
             host,
             port: url.port_or_known_default()?,
+            is_tcp: false,
+        })
+    }
+
+    /// Returns the destination of a TCP connection, or `None` for an invalid host or port.
+    pub fn tcp(host: &str, port: u16) -> Option<Self> {
+        const NAME_BYTES_MAX: usize = 254;
+        let host = match host.parse() {
+            Ok(address) => Host::Ipv6(address),
+            Err(_) if host.len() > NAME_BYTES_MAX => return None,
+            Err(_) => host_name(host)?,
+        };
+        (port > 0).then_some(Self {
+            // This selects the proxy for HTTPS, which is the one that tunnels.
+            is_secure: true,
+            host,
+            port,
+            is_tcp: true,
         })
     }
 
@@ -54,13 +74,17 @@ impl Destination {
             Host::Ipv4(address) => Hosts::Network(Network::of((*address).into())),
             Host::Ipv6(address) => Hosts::Network(Network::of((*address).into())),
         };
-        HostEntry { hosts, port }
+        HostEntry {
+            hosts,
+            port,
+            is_tcp: self.is_tcp,
+        }
     }
 
     /// The port, unless it is the scheme's default.
     pub(super) fn non_default_port(&self) -> Option<u16> {
         let usual = if self.is_secure { 443 } else { 80 };
-        (self.port != usual).then_some(self.port)
+        (self.is_tcp || self.port != usual).then_some(self.port)
     }
 }
 

@@ -26,6 +26,8 @@ pub use self::permit::Permit;
 use self::rules::Rules;
 use super::Failure;
 
+/// The pseudo-method that identifies a TCP connection in call records.
+pub const TCP: &str = "TCP";
 /// Maximum number of hosts that a session or a request may list.
 const LISTED_MAX: usize = 1000;
 
@@ -105,6 +107,34 @@ impl Policy {
         effects.filter(|effects| !effects.safe)
     }
 
+    /// Checks a TCP connection.
+    ///
+    /// # Errors
+    /// No `tcp://` entry allows it. The message names the entry that would.
+    pub fn permit_tcp(&self, to: &Destination) -> Result<Permit, Failure> {
+        self.permit(to, TCP, "/")
+    }
+
+    /// The operator's settings for writes to a TCP connection, or `None` if they are safe to repeat.
+    pub fn tcp_effects(&self, to: &Destination) -> Option<Effects> {
+        self.effects(to, TCP, "/")
+    }
+
+    /// Whether the node's rules have any `tcp://` entry.
+    pub fn has_tcp_entries(&self) -> bool {
+        self.node.has_tcp_entries()
+    }
+
+    /// Whether the node's rules allow TCP connections to the host on any port, whatever the restrictions.
+    pub fn has_tcp_host(&self, to: &Destination) -> bool {
+        self.node.has_tcp_host(to)
+    }
+
+    /// Whether the node's rules allow a TCP connection, whatever the restrictions.
+    pub fn has_tcp_entry(&self, to: &Destination) -> bool {
+        self.node.find(to, TCP, "/").is_ok()
+    }
+
     /// Whether any rule has `approve = true`.
     pub fn has_approval_rules(&self) -> bool {
         !self.approvals.is_empty()
@@ -163,7 +193,10 @@ fn fingerprint(config: &NetConfig) -> String {
         let hosts: Vec<_> = hosts.iter().map(HostEntry::to_string).collect();
         let (name, hosts) = (&secret.name, hosts.join(","));
         let key_id = &secret.aws4_key_id;
-        lines.insert(format!("secret {name} {hosts} {places:?} {key_id:?}"));
+        let login = if secret.is_login { " login" } else { "" };
+        lines.insert(format!(
+            "secret {name} {hosts} {places:?} {key_id:?}{login}"
+        ));
     }
     let mut hash = Sha256::new();
     for line in lines {

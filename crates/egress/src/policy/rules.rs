@@ -54,7 +54,7 @@ impl Rules {
         let mut first = None;
         let mut reach = AllowedAddresses::default();
         for rule in self.0.iter().filter(|rule| rule.has(method, path)) {
-            for entry in rule.hosts.iter().filter(|it| has_port(it, to.port)) {
+            for entry in rule.hosts.iter().filter(|it| has_port(it, to)) {
                 if reach.add(to, &entry.hosts, rule.private) {
                     first.get_or_insert(&rule.name);
                 }
@@ -70,10 +70,23 @@ impl Rules {
         }
     }
 
+    /// Whether any rule has a `tcp://` entry.
+    pub fn has_tcp_entries(&self) -> bool {
+        let mut entries = self.0.iter().flat_map(|rule| &rule.hosts);
+        entries.any(|entry| entry.is_tcp)
+    }
+
+    /// Whether a `tcp://` entry covers the host, on any port.
+    pub fn has_tcp_host(&self, to: &Destination) -> bool {
+        let mut entries = self.0.iter().flat_map(|rule| &rule.hosts);
+        entries
+            .any(|entry| entry.is_tcp && AllowedAddresses::default().add(to, &entry.hosts, false))
+    }
+
     /// Merges the side-effect settings of all rules that match a request. On a conflict, the first rule wins.
     pub fn effects(&self, to: &Destination, method: &str, path: &str) -> Effects {
         let means = |entry: &HostEntry| {
-            has_port(entry, to.port) && AllowedAddresses::default().add(to, &entry.hosts, false)
+            has_port(entry, to) && AllowedAddresses::default().add(to, &entry.hosts, false)
         };
         let rules = self
             .0
@@ -96,7 +109,7 @@ impl Rules {
         let with_host = |rule: &&Rule| rule.hosts.iter().any(covers);
         let with_port = |rule: &&Rule| {
             let mut hosts = rule.hosts.iter();
-            hosts.any(|it| has_port(it, to.port) && covers(it))
+            hosts.any(|it| has_port(it, to) && covers(it))
         };
         let others: Vec<_> = self.0.iter().filter(with_port).collect();
         if !others.is_empty() {
@@ -116,8 +129,9 @@ impl Rule {
     }
 }
 
-fn has_port(entry: &HostEntry, port: u16) -> bool {
-    entry.port.is_none_or(|it| it == port)
+/// Whether an entry is for the destination's port, and for its kind: HTTP or TCP.
+fn has_port(entry: &HostEntry, to: &Destination) -> bool {
+    entry.is_tcp == to.is_tcp && entry.port.is_none_or(|port| port == to.port)
 }
 
 impl AllowedAddresses {
@@ -175,17 +189,14 @@ pub(super) fn is_local(name: &str) -> bool {
 impl Destination {
     /// Whether `hosts` lists this destination explicitly: by name, by address or by network.
     pub(crate) fn is_named_by(&self, hosts: &[HostEntry]) -> bool {
-        hosts
-            .iter()
-            .filter(|it| has_port(it, self.port))
-            .any(|entry| {
-                let mut reach = AllowedAddresses::default();
-                let is_meant = reach.add(self, &entry.hosts, false);
-                is_meant
-                    && self
-                        .address()
-                        .map_or(reach.is_named, |it| reach.names_effective_address(it))
-            })
+        hosts.iter().filter(|it| has_port(it, self)).any(|entry| {
+            let mut reach = AllowedAddresses::default();
+            let is_meant = reach.add(self, &entry.hosts, false);
+            is_meant
+                && self
+                    .address()
+                    .map_or(reach.is_named, |it| reach.names_effective_address(it))
+        })
     }
 }
 

@@ -4,11 +4,14 @@
 //! * `values`: loading and reloading the values; `replace`: search and replace, also across chunks.
 //! * `fill`: substitution in headers and URLs; `aws4`: AWS request signing.
 //! * `placeholder`: the placeholder format; `forms`: the encodings in which a host may echo a value.
+//! * `logins`: the secrets with `login = true`; `database_url`: their values.
 
 mod aws4;
 mod by_name;
+mod database_url;
 mod fill;
 mod forms;
+mod logins;
 mod placeholder;
 mod replace;
 #[cfg(test)]
@@ -25,13 +28,15 @@ use bytes::Bytes;
 use common::config::SecretConfig;
 use url::Url;
 
+pub use self::database_url::{DatabaseKind, DatabaseUrl, DatabaseUrlError, Encryption};
 use self::fill::{SecretInjector, WithheldReason, user_and_password};
+pub use self::logins::Login;
 use self::placeholder::names_in;
 pub use self::placeholder::placeholder;
 use self::replace::{Replacer, Stream};
 pub use self::tokens::TokenRedactor;
-pub use self::values::{Reason, SecretError};
-use self::values::{SEARCHED_BYTES_MIN, Value, Values};
+pub use self::values::{Reason, SEARCHED_BYTES_MIN, SecretError};
+use self::values::{Value, Values};
 use super::Failure;
 use super::policy::{Destination, Permit};
 
@@ -97,6 +102,13 @@ impl Secrets {
     /// The names of the secrets, as they appear in `process.env`.
     pub fn names(&self) -> Vec<String> {
         let secrets = self.0.values.secrets().iter();
+        secrets.map(|secret| secret.name.clone()).collect()
+    }
+
+    /// The names of the secrets that have a placeholder, which are all but the logins.
+    pub fn placeholder_names(&self) -> Vec<String> {
+        let secrets = self.0.values.secrets().iter();
+        let secrets = secrets.filter(|secret| !secret.is_login);
         secrets.map(|secret| secret.name.clone()).collect()
     }
 

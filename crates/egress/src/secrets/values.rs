@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 use common::config::{SecretConfig, SecretLocation, SecretSource, SecretText};
 
+use super::{DatabaseUrl, DatabaseUrlError};
+
 /// Minimum interval between the rereads of secret files that happen before a value is used.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum size of a value. A larger one is probably the wrong file.
@@ -53,6 +55,9 @@ pub enum Reason {
          from responses; use a longer value or remove \"body\""
     )]
     TooShort,
+    /// The value of a login is not a database's URL.
+    #[error(transparent)]
+    Login(#[from] DatabaseUrlError),
 }
 
 /// A secret's current and previous values.
@@ -154,7 +159,8 @@ impl Values {
     }
 }
 
-fn read(secret: &SecretConfig) -> Result<SecretText, SecretError> {
+/// Reads and checks a value.
+pub(super) fn read(secret: &SecretConfig) -> Result<SecretText, SecretError> {
     let error = |reason| SecretError {
         name: secret.name.clone(),
         reason,
@@ -186,6 +192,9 @@ fn read(secret: &SecretConfig) -> Result<SecretText, SecretError> {
     }
     if bytes < SEARCHED_BYTES_MIN && secret.places.contains(&SecretLocation::Body) {
         return Err(error(Reason::TooShort));
+    }
+    if secret.is_login {
+        DatabaseUrl::parse(text.reveal()).map_err(|cause| error(cause.into()))?;
     }
     Ok(text)
 }

@@ -14,6 +14,12 @@ declare namespace Bridge {
       setTimeout: typeof setTimeout;
       clearTimeout: typeof clearTimeout;
     };
+    /** The node's TCP connections. Engines up to 0.6.0 lack this. */
+    sockets?(): {
+      routeOf(name: string, port: number): string | undefined;
+      resolve(name: string): string | undefined;
+      open(name: string, port: number): object;
+    };
     /** Appends to the run's output without adding a line break. */
     write(fd: 1 | 2, text: string): void;
     tools(): {

@@ -9,12 +9,14 @@ import { fileActivity, fileVersion, mountSessionFiles } from "./files.js";
 import { createOperations } from "./operations.js";
 import { trackTransactions } from "./transactions.js";
 
-/** The placeholders of the current run's secrets, as lines of NAME=PLACEHOLDER. */
+/** The placeholders of the current run's secrets and the URLs of its logins, as lines of NAME=VALUE. */
 function listSecrets() {
   let lines = "";
   for (const name in process.env) {
     const value = process.env[name];
-    if (typeof value === "string" && /^mcpv8_\w+$/.test(value) && value.startsWith(`mcpv8_${name}_`)) lines += `${name}=${value}\n`;
+    if (typeof value !== "string") continue;
+    const isPlaceholder = /^mcpv8_\w+$/.test(value) && value.startsWith(`mcpv8_${name}_`);
+    if (isPlaceholder || /^\w+:\/\/[^\s/]+\.secret\.invalid:\S+$/.test(value)) lines += `${name}=${value}\n`;
   }
   return lines;
 }

@@ -59,6 +59,7 @@ export function createOperations(host) {
         close: () => void reader?.cancel().catch(() => {}),
       };
     },
+    socketWait: (state, signal, socket) => socket.until(state, signal),
     readBody: (_request, _signal, response) => response.read(),
   };
 
@@ -80,6 +81,13 @@ export function createOperations(host) {
       );
       return controller;
     },
+
+    // An engine up to 0.6.0 has no sockets, and routes nothing.
+    route_socket: (/** @type {string} */ name, /** @type {number} */ port) => host.sockets?.().routeOf(name, port),
+    resolve_name: (/** @type {string} */ name) => host.sockets?.().resolve(name),
+    open_socket: (/** @type {string} */ name, /** @type {number} */ port) => host.sockets?.().open(name, port),
+    /** @param {{ error?: Error & { code?: string } }} socket */
+    socket_failure: ({ error }) => error && stringify({ name: error.name, message: error.message, code: error.code ?? null }),
 
     /** Lists a server's tools, or the members of `tools` for "". @param {string} server */
     list_tools(server) {

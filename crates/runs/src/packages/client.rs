@@ -59,6 +59,7 @@ impl Client {
             ..NetRule::of(to.entry(Some(to.port)))
         });
         let public = NetRule::of(HostEntry {
+            is_tcp: false,
             hosts: Hosts::Public,
             port: None,
         });

@@ -264,7 +264,7 @@ impl Runs {
             limits: limits.run,
             reproducible: None,
             ask: RunAction::Run,
-            secret_names: self.inner.egress.secret_names(),
+            secret_names: self.inner.egress.placeholder_names(),
             features_json: guard.record.context.features_json.clone(),
             program: None,
             files: None,

@@ -10,6 +10,7 @@ use sessions::{Scope, SessionLock};
 use stored_data::quotas::MeteredRun;
 
 use super::commands::RunCommands;
+use super::connections::RunConnections;
 use super::limits::Limits;
 use super::marker::MarkerWriter;
 use super::runs::Inner;
@@ -28,6 +29,7 @@ pub(super) struct RunContext {
     pub client: Option<RunClient>,
     /// The shell commands that the code runs.
     pub commands: RunCommands,
+    pub connections: RunConnections,
     /// The log of the code's host calls.
     pub call_log: Arc<CallLog>,
     /// Set if the run must commit a marker before its first side effect.
@@ -75,7 +77,8 @@ impl RunContext {
                 }),
             None => node.egress.policy(scope.host_lists()),
         }?;
-        let features = node.feature_providers.features_of(scope)?;
+        let mut features = node.feature_providers.features_of(scope)?;
+        let connections = RunConnections::new(node, scope, &policy, &mut features);
         let features_json = features.to_json();
         let call_log = Arc::default();
         let calls = match &request.replay_journal {
@@ -115,6 +118,7 @@ impl RunContext {
             phases: Arc::new(PhaseTimer::start(first_phase, routing_time)),
             limits,
             commands: RunCommands::new(node, scope, &calls, limits.output_bytes_max),
+            connections,
             calls,
             call_log,
             client: features.client,

@@ -132,6 +132,9 @@ impl FinishGuard {
         }
         warnings.extend(self.record.context.commands.take_warnings());
         warnings.extend(self.record.context.call_log.repeats.take_warnings());
+        if !is_paused {
+            warnings.extend(self.record.context.connections.table.take_warnings());
+        }
         let read_clock_or_random = match (&ended, &self.record.context.calls) {
             (Outcome::Done(done), CallMode::Repeated(_)) => done.read_clock_or_random,
             _ => None,

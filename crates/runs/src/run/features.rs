@@ -143,11 +143,12 @@ impl Runs {
         providers.iter().any(|provider| provider.may_call_out())
     }
 
-    /// Whether any optional feature ties the session to this node.
+    /// Whether an optional feature or an open connection ties the session to this node.
     pub(super) fn features_pin(&self, session: &SessionId) -> bool {
         let providers = self.inner.feature_providers.0.read();
         let providers = providers.unwrap_or_else(PoisonError::into_inner);
         providers.iter().any(|provider| provider.pins(session))
+            || self.inner.connections.holds(session)
     }
 
     /// Registers an optional feature, before the node accepts runs. A provider that refers to [`Runs`], directly or

@@ -15,6 +15,7 @@
 //! * `routing_state`, `request_wire`: what accompanies a request between nodes, and their serialized form.
 //! * `cleanup`: warnings about `finally` blocks and disposals that could not run.
 //! * `python`: the limits and preconditions of Python runs.
+//! * `connections`: TCP connections, and their passage from one execution to the next.
 //! * `erase`: removes the executions of an erased owner, session or task.
 //! * `program`: durable programs; `commands`: shell commands; `fuzzing`: entry points for the fuzz targets.
 
@@ -23,6 +24,7 @@ mod admission;
 mod cleanup;
 mod client;
 mod commands;
+mod connections;
 mod context;
 mod drive;
 mod erase;

@@ -155,6 +155,9 @@ impl RunHost for ExecutionRecord {
         };
         Box::pin(async move {
             match self.context.workspace.upgrade() {
+                _ if question.topic() == Topic::Tcp => {
+                    self.context.connections.answer(&question.request).await
+                }
                 Some(workspace) if question.topic() == Topic::Command => {
                     self.slot_holder.calls_out();
                     self.context

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use tracing::Span;
 
 use super::admission::{Admission, ReleasedRunLimits};
+use super::connections::ConnectionKeeper;
 use super::features::FeatureProviders;
 use super::handover::Redirects;
 use super::limits::Limits;
@@ -44,6 +45,7 @@ pub(super) struct Inner {
     pub(super) workers: Workers,
     /// Egress for the code's external calls.
     pub(super) egress: Egress,
+    pub(super) connections: Arc<ConnectionKeeper>,
     pub(super) workspaces: Workspaces,
     pub(super) feature_providers: FeatureProviders,
     /// Set if the node runs shell commands.
@@ -105,6 +107,7 @@ impl Runs {
         let inner = Arc::new(Inner {
             admission: Admission::new(config.runs_max, config.queue_max, released_limits),
             quotas,
+            connections: ConnectionKeeper::new(cluster.clone(), egress.limits().tcp_idle),
             egress,
             workspaces,
             feature_providers: FeatureProviders::default(),
@@ -468,6 +471,9 @@ impl Inner {
         end.reply
             .warnings
             .extend(record.context.call_log.repeats.take_warnings());
+        let connections = &record.context.connections.table;
+        end.reply.warnings.extend(connections.take_warnings());
+        connections.close();
         let status = end.reply.status;
         let Some(retained_bytes) = record.finish(end) else {
             return;

@@ -34,6 +34,7 @@ impl Inner {
         let command = Kind::TaskCallsOut(TaskCallsOut {
             id: task.id.clone(),
             fence: task.fence.0,
+            connection: String::new(),
         });
         let recorded = async move {
             // A 0.1.0 member would stop at the command. Check when the call is made: the upgrade may have finished

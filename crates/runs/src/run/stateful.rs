@@ -188,9 +188,12 @@ async fn commit_run(
             Error::not_committed(record.id, error, record.called_out()),
         );
     };
+    let context = &record.context;
+    let deposit = context.connections.keep_for_session(context.origin).await;
     let committed = Box::pin(attempt.commit(stored.to_commit(packs), &mut on_unknown)).await?;
     record.is_committed.store(true, Ordering::Relaxed);
     if matches!(committed, AttemptOutcome::Committed(_)) {
+        deposit.confirm();
         record.context.commands.committed().await;
     }
     record.slot_holder.yield_if_deprioritized().await;

@@ -5,9 +5,9 @@
 
 use std::convert::Infallible;
 use std::ffi::{CStr, c_char, c_int, c_ulong, c_void};
-use std::io::IoSlice;
+use std::io::{IoSlice, Write as _};
 use std::mem::MaybeUninit;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::SocketAddrV4;
 use std::os::fd::{AsFd as _, AsRawFd as _, BorrowedFd, IntoRawFd as _, OwnedFd, RawFd};
 
 use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, mkdir, openat2};
@@ -67,11 +67,17 @@ fn run(context: &mut Context<'_>) -> Result<Infallible, (Step, Errno)> {
     umask(Mode::WGRP | Mode::WOTH);
     let scratch = mount_scratch(context).map_err(during(Step::Mount))?;
     let proc_directory = mount_proc().map_err(during(Step::Proc))?;
-    let listener = open_network(plan.listen_port).map_err(during(Step::Network))?;
+    raise_loopback().map_err(during(Step::Network))?;
     // A change of user clears this setting. If the parent died before it took effect, sending the handles fails.
     set_parent_process_death_signal(Some(Signal::KILL)).map_err(during(Step::Process))?;
-    send_handles(context.channel, proc_directory, scratch, listener)
-        .and_then(|()| place_descriptors(context))
+    send_handle(context.channel, &proc_directory)
+        .and_then(|()| send_handle(context.channel, &scratch))
+        .map_err(during(Step::Process))?;
+    for (index, address) in plan.listen_addresses.iter().enumerate() {
+        let listener = listen_at(address, index).map_err(during(Step::Network))?;
+        send_handle(context.channel, &listener).map_err(during(Step::Process))?;
+    }
+    place_descriptors(context)
         .and_then(|()| apply_limits(plan))
         .map_err(during(Step::Process))?;
     reset_signals();
@@ -134,43 +140,72 @@ fn open_directory(path: &CStr) -> Result<OwnedFd, Errno> {
     openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS)
 }
 
-/// Brings the loopback interface up, and listens on `port`.
-fn open_network(port: Option<u16>) -> Result<Option<OwnedFd>, Errno> {
+fn open_socket() -> Result<OwnedFd, Errno> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    let socket = socket_with(AddressFamily::INET, SocketType::STREAM, flags, None)?;
-    // SAFETY: all zeros is a valid value of this plain C struct.
-    let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
-    request.ifr_name[0] = b'l' as c_char;
-    request.ifr_name[1] = b'o' as c_char;
-    request.ifr_ifru.ifru_flags = libc::IFF_UP as libc::c_short;
-    // SAFETY: this request reads one `ifreq`.
-    checked(unsafe { libc::ioctl(socket.as_raw_fd(), libc::SIOCSIFFLAGS, &raw const request) })?;
-    let Some(port) = port else {
-        return Ok(None);
-    };
-    bind(&socket, &SocketAddrV4::new(Ipv4Addr::LOCALHOST, port))?;
-    listen(&socket, LISTEN_BACKLOG)?;
-    Ok(Some(socket))
+    socket_with(AddressFamily::INET, SocketType::STREAM, flags, None)
 }
 
-fn send_handles(
-    channel: RawFd,
-    proc_directory: OwnedFd,
-    scratch: OwnedFd,
-    listener: Option<OwnedFd>,
-) -> Result<(), Errno> {
-    for handle in [Some(proc_directory), Some(scratch), listener]
-        .iter()
-        .flatten()
-    {
-        let handles = [handle.as_fd()];
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-        let mut control = SendAncillaryBuffer::new(&mut space);
-        control.push(SendAncillaryMessage::ScmRights(&handles));
-        let data = [IoSlice::new(&[0])];
-        sendmsg(borrow(channel), &data, &mut control, SendFlags::NOSIGNAL)?;
+/// A request about the loopback interface, or about its alias with the given number.
+fn loopback_request(alias: Option<usize>) -> libc::ifreq {
+    let mut name = [0_u8; libc::IFNAMSIZ];
+    // The name always fits, and formatting into a slice does not allocate.
+    let _ = match alias {
+        Some(number) => write!(&mut name[..libc::IFNAMSIZ - 1], "lo:{number}"),
+        None => write!(&mut name[..], "lo"),
+    };
+    // SAFETY: all zeros is a valid value of this plain C struct.
+    let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
+    request.ifr_name = name.map(|byte| byte as c_char);
+    request
+}
+
+fn raise_loopback() -> Result<(), Errno> {
+    let socket = open_socket()?;
+    let mut request = loopback_request(None);
+    request.ifr_ifru.ifru_flags = libc::IFF_UP as libc::c_short;
+    // SAFETY: this request reads one `ifreq`.
+    checked(unsafe { libc::ioctl(socket.as_raw_fd(), libc::SIOCSIFFLAGS, &raw const request) })
+}
+
+/// Listens at an address. One outside 127.0.0.0/8 first becomes the loopback interface's alias `index`.
+fn listen_at(address: &SocketAddrV4, index: usize) -> Result<OwnedFd, Errno> {
+    let socket = open_socket()?;
+    if !address.ip().is_loopback() {
+        // Without the second request, the whole network of the address would count as local.
+        let settings = [
+            (libc::SIOCSIFADDR, address.ip().octets()),
+            (libc::SIOCSIFNETMASK, [u8::MAX; 4]),
+        ];
+        for (operation, octets) in settings {
+            let mut request = loopback_request(Some(index));
+            // In a `sockaddr_in`, the address follows two bytes of port.
+            let mut data = [0; 14];
+            data[2..6].copy_from_slice(&octets.map(|byte| byte as c_char));
+            request.ifr_ifru.ifru_addr = libc::sockaddr {
+                sa_family: libc::AF_INET as libc::sa_family_t,
+                sa_data: data,
+            };
+            // SAFETY: both requests read one `ifreq`.
+            match checked(unsafe { libc::ioctl(socket.as_raw_fd(), operation, &raw const request) })
+            {
+                // An earlier listener has the same address.
+                Ok(()) | Err(Errno::EXIST) => {}
+                Err(errno) => return Err(errno),
+            }
+        }
     }
-    Ok(())
+    bind(&socket, address)?;
+    listen(&socket, LISTEN_BACKLOG)?;
+    Ok(socket)
+}
+
+fn send_handle(channel: RawFd, handle: &OwnedFd) -> Result<(), Errno> {
+    let handles = [handle.as_fd()];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut control = SendAncillaryBuffer::new(&mut space);
+    control.push(SendAncillaryMessage::ScmRights(&handles));
+    let data = [IoSlice::new(&[0])];
+    sendmsg(borrow(channel), &data, &mut control, SendFlags::NOSIGNAL).map(drop)
 }
 
 /// Numbers the plan's descriptors from 0, and makes sure that `execve` closes all others.

@@ -8,6 +8,7 @@ mod child;
 use std::ffi::{CStr, CString, c_char};
 use std::io::{self, IoSliceMut};
 use std::mem::MaybeUninit;
+use std::net::SocketAddrV4;
 use std::os::fd::{AsFd as _, AsRawFd, BorrowedFd, FromRawFd as _, OwnedFd};
 
 use rustix::io::{Errno, retry_on_intr};
@@ -44,8 +45,8 @@ pub struct Plan<'a> {
     /// Pairs of a host directory and its mount point. The host directory is opened as the node's user, and its path must
     /// not contain a symbolic link.
     pub binds: &'a [(CString, CString)],
-    /// A port to listen on at 127.0.0.1 in the new network namespace.
-    pub listen_port: Option<u16>,
+    /// The addresses to listen on in the new network namespace. The loopback interface gets those that it lacks.
+    pub listen_addresses: &'a [SocketAddrV4],
     /// Resource limits. A value above the node's hard limit is reduced to that limit.
     pub rlimits: &'a [(Resource, u64)],
     /// The program's nice value.
@@ -61,8 +62,8 @@ pub struct Started {
     pub proc_directory: OwnedFd,
     /// The root of the tmpfs.
     pub scratch: OwnedFd,
-    /// The listening socket, if the plan has a port.
-    pub listener: Option<OwnedFd>,
+    /// The listening sockets, in the order of the plan's addresses.
+    pub listeners: Vec<OwnedFd>,
 }
 
 /// The first process of a PID namespace. When it has exited, every other process in the namespace has exited too.
@@ -168,7 +169,7 @@ pub fn start(plan: &Plan<'_>) -> Result<Started, NamespaceError> {
         init,
         proc_directory,
         scratch,
-        listener: handles.next(),
+        listeners: handles.collect(),
     })
 }
 

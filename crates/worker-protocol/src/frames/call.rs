@@ -21,6 +21,8 @@ pub enum Operation {
     /// A command that runs in a sandbox on the node.
     Command = 5,
     // Do not reuse 6: the engine of 0.3.0 has an operation with that number.
+    /// One run's use of a TCP connection, which may outlive it.
+    Tcp = 7,
 }
 
 /// Starts a host call.

@@ -28,6 +28,8 @@ pub enum Topic {
     Command = 9,
     /// Load the Python interpreter, or list or load its packages.
     Python = 10,
+    /// Look up a TCP destination, or resume, leave or close the heap's connections.
+    Tcp = 11,
 }
 
 /// A blocking call from the code to the node.

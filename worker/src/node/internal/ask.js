@@ -12,6 +12,7 @@ exports.PACKAGE = 4;
 exports.PREPARING = 7;
 exports.COMMAND = 9;
 exports.PYTHON = 10;
+exports.TCP = 11;
 
 const UNHEARD = { code: "EIO", message: "the node that runs this code is older than its engine: update it" };
 

@@ -31,7 +31,7 @@ use self::protocol::{Program, Reply};
 use super::launch::{self, InitStreams};
 use super::processes::ProcessInfo;
 use super::types::{CommandSpec, Exit, ExtraMount, Finished, WORKSPACE};
-use super::{RunningCommand, Sandbox, SpawnError, proxy};
+use super::{RunningCommand, Sandbox, SpawnError};
 use crate::checkout::OpenFiles;
 
 /// Maximum time for the first process to answer, which includes its own start, and a pause with a cgroup.
@@ -237,7 +237,7 @@ impl KeptSandbox {
     /// Nothing accepts the connection, the port is the proxy's, or the sandbox has ended.
     #[boxed]
     pub async fn connect(&self, port: u16) -> io::Result<TcpStream> {
-        if port == proxy::PORT {
+        if self.init.is_proxy_port(port, Some(Ipv4Addr::LOCALHOST)) {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
         let refusal = match self

@@ -59,6 +59,47 @@ pub enum NetError {
         /// The invalid method.
         method: String,
     },
+    /// A rule for TCP connections has a key that applies only to HTTP.
+    #[error(
+        "{table} combines `{key}` with {entry}, but the node cannot see requests inside a connection: move the entry \
+         to a table of its own, and limit it with the database's roles"
+    )]
+    HttpKeyWithTcp {
+        /// The table.
+        table: String,
+        /// The key.
+        key: &'static str,
+        /// The first `tcp://` entry.
+        entry: String,
+    },
+    /// A secret lists a `tcp://` entry.
+    #[error(
+        "`hosts` of {table} contains a tcp:// entry, but placeholders are replaced only in HTTP requests: for a \
+         database, make the value its URL, remove `hosts`, and set `login = true`"
+    )]
+    SecretForTcp {
+        /// The table.
+        table: String,
+    },
+    /// A login has a key that applies only to HTTP.
+    #[error(
+        "{table} combines `login = true` with `{key}`: remove that key; the URL names the host"
+    )]
+    HttpKeyWithLogin {
+        /// The table.
+        table: String,
+        /// The key.
+        key: &'static str,
+    },
+    /// A login's name does not give a host name of its own.
+    #[error(
+        "{table} cannot be a login under this name, which becomes part of a host name: use at most 63 characters, \
+         and a name that differs from those of other logins by more than case"
+    )]
+    LoginName {
+        /// The table.
+        table: String,
+    },
     /// A secret's name is invalid.
     #[error(
         "[secrets.{name}] has an invalid name: it becomes a key of `process.env`, so use up to 64 letters, digits and \

@@ -33,6 +33,22 @@ pub enum HostError {
         /// The host part of the entry.
         host: String,
     },
+    /// The entry is the URL of a database or a mail server.
+    #[error("a {scheme}:// URL is not a host: write {entry:?}")]
+    ServiceUrl {
+        /// The URL's scheme. The rest is omitted, because it may have a password.
+        scheme: String,
+        /// The entry that allows the URL's host.
+        entry: String,
+    },
+    /// A `tcp://` entry lacks its port, or has more than a host and a port.
+    #[error(
+        "{text:?} is not a valid entry: write tcp://HOST:PORT, with a port and without a user or a path"
+    )]
+    Tcp {
+        /// The entry, without any credentials.
+        text: String,
+    },
     /// The port is invalid.
     #[error("{text:?} has an invalid port: use a number from 1 to 65535")]
     Port {

@@ -8,6 +8,8 @@ use url::Host;
 
 use crate::config::{HostError, Network};
 
+const TCP_SCHEME: &str = "tcp://";
+
 /// One entry of a host list. Its `Display` output parses back to the same entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostEntry {
@@ -15,6 +17,8 @@ pub struct HostEntry {
     pub hosts: Hosts,
     /// The port that matches, or `None` for any port.
     pub port: Option<u16>,
+    /// Whether the entry allows TCP connections instead of HTTP requests. Such an entry has a port.
+    pub is_tcp: bool,
 }
 
 /// The hosts that an entry matches.
@@ -48,19 +52,63 @@ impl FromStr for HostEntry {
         if text.is_empty() {
             return Err(HostError::Empty);
         }
+        if let Some((scheme, rest)) = text.split_at_checked(TCP_SCHEME.len())
+            && scheme.eq_ignore_ascii_case(TCP_SCHEME)
+        {
+            return tcp_entry(rest);
+        }
         let (host, port) = split_host_port(text)?;
         let port = port.map(|port| parse_port(text, port)).transpose()?;
         Ok(Self {
             hosts: hosts(text, host)?,
             port,
+            is_tcp: false,
         })
     }
+}
+
+/// Parses what follows `tcp://`.
+fn tcp_entry(authority: &str) -> Result<HostEntry, HostError> {
+    // The errors omit credentials, because messages reach logs.
+    let without_credentials = authority.rsplit('@').next().unwrap_or_default();
+    let text = format!("{TCP_SCHEME}{without_credentials}");
+    match split_host_port(authority) {
+        Ok((host, Some(port))) if without_credentials == authority => Ok(HostEntry {
+            port: Some(parse_port(&text, port)?),
+            hosts: hosts(&text, host)?,
+            is_tcp: true,
+        }),
+        _ => Err(HostError::Tcp { text }),
+    }
+}
+
+/// The error for the URL of a database or a mail server, which names the entry that allows it.
+fn service_url_error(text: &str) -> Option<HostError> {
+    let (scheme, rest) = text.split_once("://")?;
+    let default_port = match scheme {
+        "postgres" | "postgresql" => 5432,
+        "mysql" | "mariadb" => 3306,
+        "redis" | "rediss" | "valkey" => 6379,
+        "mongodb" => 27017,
+        "smtp" => 587,
+        "smtps" => 465,
+        _ => return None,
+    };
+    let authority = rest.rsplit('@').next()?.split(['/', '?', '#']).next()?;
+    let entry = match split_host_port(authority).ok()? {
+        (_, Some(_)) => format!("{TCP_SCHEME}{authority}"),
+        (_, None) => format!("{TCP_SCHEME}{authority}:{default_port}"),
+    };
+    Some(HostError::ServiceUrl {
+        scheme: scheme.to_owned(),
+        entry,
+    })
 }
 
 /// Splits an entry into its host and optional port.
 fn split_host_port(text: &str) -> Result<(&str, Option<&str>), HostError> {
     if text.contains("://") {
-        return Err(url_error(text));
+        return Err(service_url_error(text).unwrap_or_else(|| url_error(text)));
     }
     if let Some(rest) = text.strip_prefix('[') {
         return match rest.split_once(']') {
@@ -169,6 +217,9 @@ fn malformed(text: &str) -> HostError {
 
 impl fmt::Display for HostEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_tcp {
+            f.write_str(TCP_SCHEME)?;
+        }
         match (&self.hosts, self.port) {
             (Hosts::Network(network), Some(port)) if network.ipv6().is_some() => {
                 write!(f, "[{network}]:{port}")
@@ -222,6 +273,10 @@ mod tests {
             ("fd00::/8", "fd00::/8"),
             ("[fd00::/8]:443", "[fd00::/8]:443"),
             ("::ffff:10.0.0.1", "10.0.0.1"),
+            ("TCP://DB.example.com.:5432", "tcp://db.example.com:5432"),
+            ("tcp://*.example.com:6379", "tcp://*.example.com:6379"),
+            ("tcp://10.0.0.0/8:3306", "tcp://10.0.0.0/8:3306"),
+            ("tcp://[::1]:5432", "tcp://[::1]:5432"),
             ("::ffff:10.0.0.0/104", "10.0.0.0/8"),
         ];
         for (text, canonical) in same {
@@ -261,6 +316,14 @@ mod tests {
             ("10.0.0.0/255.0.0.0", "not a valid network"),
             ("10.1.2.3/8", "10.1.2.3 or 10.0.0.0/8"),
             ("fd00::1/8", "fd00::1 or fd00::/8"),
+            ("tcp://db.example.com", "tcp://HOST:PORT"),
+            ("tcp://db:5432/shop", "tcp://HOST:PORT"),
+            ("tcp://app:word@db:5432", "\"tcp://db:5432\" is"),
+            ("tcp://tcp://db:5432", "tcp://HOST:PORT"),
+            ("tcp://db:0", "invalid port"),
+            ("tcp://:5432", "not a valid host"),
+            ("postgres://app:word@db/shop", "write \"tcp://db:5432\""),
+            ("redis://:word@cache:6380", "write \"tcp://cache:6380\""),
             ("127.1", "read as 127.0.0.1"),
             ("010.0.0.1", "read as 8.0.0.1"),
             ("0x7f000001:80", "read as 127.0.0.1"),
@@ -268,6 +331,7 @@ mod tests {
         for (text, expected) in wrong {
             let error = read(text).expect_err(text).to_string();
             assert!(error.contains(expected), "{text}: {error}");
+            assert!(!error.contains("word@"), "{text}: {error}");
         }
     }
 

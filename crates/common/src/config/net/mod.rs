@@ -46,6 +46,8 @@ pub struct NetLimits {
     pub header_bytes_max: usize,
     /// Maximum time to establish a connection.
     pub connect_timeout: Duration,
+    /// How long a TCP connection is kept between runs; zero closes it with its run.
+    pub tcp_idle: Duration,
     /// Maximum size of the call journal stored with a run; 0 disables the journal.
     pub replies_kept_bytes_max: usize,
 }
@@ -94,6 +96,7 @@ impl Default for NetLimits {
             redirects_max: 20,
             header_bytes_max: 64 << 10,
             connect_timeout: Duration::from_secs(10),
+            tcp_idle: Duration::from_secs(300),
             replies_kept_bytes_max: 16 << 20,
         }
     }
@@ -133,6 +136,9 @@ impl NetLimits {
         let connect_secs = settings.net_connect_secs;
         let connect_secs = connect_secs.unwrap_or(builtin.connect_timeout.as_secs());
         Range("net-connect-secs", 1, 300, "seconds").check(connect_secs)?;
+        let idle_secs = settings.tcp_idle_secs;
+        let idle_secs = idle_secs.unwrap_or(builtin.tcp_idle.as_secs());
+        Range("tcp-idle-secs", 0, 86_400, "seconds").check(idle_secs)?;
         let kept_mb = settings.replies_kept_mb;
         let kept_mb = kept_mb.unwrap_or(number(builtin.replies_kept_bytes_max) >> 20);
         Range("replies-kept-mb", 0, 1024, "MiB").check(kept_mb)?;
@@ -146,6 +152,7 @@ impl NetLimits {
             redirects_max,
             header_bytes_max: bytes(header_kb << 10),
             connect_timeout: Duration::from_secs(connect_secs),
+            tcp_idle: Duration::from_secs(idle_secs),
             replies_kept_bytes_max: bytes(kept_mb << 20),
         })
     }

@@ -23,6 +23,16 @@ pub struct SecretConfig {
     /// If set, the secret signs requests with AWS Signature Version 4 and is never sent. The value names the secret
     /// that holds the access key id.
     pub aws4_key_id: Option<String>,
+    /// Whether the value is the URL of a database, to which the node logs in for the code.
+    pub is_login: bool,
+}
+
+impl SecretConfig {
+    /// The name under which code reaches the database of a login. It is in a domain that never resolves (RFC 6761).
+    pub fn login_host(&self) -> String {
+        let label = self.name.to_ascii_lowercase().replace('_', "-");
+        format!("{label}.secret.invalid")
+    }
 }
 
 /// The source of a secret's value.

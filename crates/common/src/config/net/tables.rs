@@ -14,6 +14,8 @@ use crate::config::{
 };
 
 const NAME_BYTES_MAX: usize = 64;
+/// Maximum length of a label in a host name.
+const LOGIN_NAME_BYTES_MAX: usize = 63;
 
 /// A `[net.NAME]` table, which defines a network rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -55,7 +57,7 @@ pub struct SecretTable {
     from_file: Option<PathBuf>,
     /// The value itself. Set exactly one of `from-env`, `from-file` and `value`.
     value: Option<SecretText>,
-    /// The hosts that may receive the value. A network rule must also allow them.
+    /// The hosts that may receive the value. A network rule must also allow them. A login has none.
     hosts: Vec<String>,
     /// Where the value may appear in addition to headers: `query`, `path` or `body`.
     #[serde(rename = "in")]
@@ -67,6 +69,9 @@ pub struct SecretTable {
     /// With `sign`, the name of the secret that holds the access key id.
     #[serde(alias = "key-id")]
     key_id: Option<String>,
+    /// Whether the value is a `postgres`, `mysql`, `redis` or `rediss` URL, with which the node logs in for the code.
+    /// A `tcp://` entry must allow its host.
+    login: bool,
     /// Whether an MCP server's settings refer to the secret, which then needs no `hosts`.
     #[serde(skip)]
     pub(in crate::config) is_for_mcp_server: bool,
@@ -90,6 +95,20 @@ impl NetTable {
         let entries = hosts(&table(), &self.hosts)?;
         if self.private && entries.iter().any(|entry| entry.hosts == Hosts::Public) {
             return Err(NetError::PrivateAndPublic { table: table() });
+        }
+        if let Some(entry) = entries.iter().find(|entry| entry.is_tcp)
+            && let Some(key) = first_set([
+                ("methods", !self.methods.is_empty()),
+                ("paths", !self.paths.is_empty()),
+                ("idempotency", self.idempotency.is_some()),
+                ("approve", self.approve),
+            ])
+        {
+            return Err(NetError::HttpKeyWithTcp {
+                table: table(),
+                key,
+                entry: entry.to_string(),
+            });
         }
         if self.ports.contains(&0) {
             return Err(NetError::Port { table: table() });
@@ -155,10 +174,27 @@ impl SecretTable {
             (None, None, Some(value)) => SecretSource::Value(value.clone()),
             _ => return Err(NetError::SecretSource { table: table() }),
         };
-        let hosts = match self.is_for_mcp_server && self.hosts.is_empty() {
-            true => Vec::new(),
-            false => hosts(&table(), &self.hosts)?,
+        if self.login
+            && let Some(key) = first_set([
+                ("hosts", !self.hosts.is_empty()),
+                ("in", !self.places.is_empty()),
+                ("sign", self.sign.is_some()),
+                ("key-id", self.key_id.is_some()),
+            ])
+        {
+            return Err(NetError::HttpKeyWithLogin {
+                table: table(),
+                key,
+            });
+        }
+        let hosts = if self.login || (self.is_for_mcp_server && self.hosts.is_empty()) {
+            Vec::new()
+        } else {
+            hosts(&table(), &self.hosts)?
         };
+        if hosts.iter().any(|entry| entry.is_tcp) {
+            return Err(NetError::SecretForTcp { table: table() });
+        }
         if hosts.iter().any(|entry| entry.hosts == Hosts::Public) {
             return Err(NetError::SecretForAll { table: table() });
         }
@@ -173,6 +209,7 @@ impl SecretTable {
             hosts,
             places: self.places.clone(),
             aws4_key_id,
+            is_login: self.login,
         })
     }
 }
@@ -189,9 +226,23 @@ pub(in crate::config) fn secrets(
                 table: format!("[secrets.{name}]"),
             });
         }
+        let is_namesake = |(other_name, other): (&String, &SecretTable)| {
+            other.login && other_name != name && other_name.eq_ignore_ascii_case(name)
+        };
+        if table.login && (name.len() > LOGIN_NAME_BYTES_MAX || tables.iter().any(is_namesake)) {
+            return Err(NetError::LoginName {
+                table: format!("[secrets.{name}]"),
+            });
+        }
     }
     let secrets = tables.iter().map(|(name, table)| table.secret(name));
     secrets.collect()
+}
+
+/// The first key that a table sets.
+fn first_set(keys: [(&'static str, bool); 4]) -> Option<&'static str> {
+    keys.into_iter()
+        .find_map(|(key, is_set)| is_set.then_some(key))
 }
 
 fn hosts(table: &str, texts: &[String]) -> Result<Vec<HostEntry>, NetError> {

@@ -45,6 +45,7 @@ impl Settings {
             net_redirects_max: self.net_redirects_max,
             net_header_kb: self.net_header_kb,
             net_connect_secs: self.net_connect_secs,
+            tcp_idle_secs: self.tcp_idle_secs,
             allow_packages: self.allow_packages,
             npm_registry: self.npm_registry,
             npmrc: self.npmrc,

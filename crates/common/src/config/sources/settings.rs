@@ -552,7 +552,7 @@ settings! {
     commands: CommandsTable,
 
     /// Allow code to reach these hosts, comma-separated: names, *.NAME, addresses, networks, localhost or public, each
-    /// with an optional :PORT
+    /// with an optional :PORT, or tcp://HOST:PORT for a database
     ///
     /// `public` allows all public addresses. Any other address must be allowed explicitly: list the address or its
     /// network, or `localhost` for that name. To restrict methods and paths, use `[net.NAME]` tables in the
@@ -589,6 +589,9 @@ settings! {
     /// Maximum time to establish a connection, in seconds [default: 10]
     #[arg(long, value_name = "SECONDS", help_heading = "Network access")]
     net_connect_secs: u64,
+    /// How long a session's or a task's TCP connections stay open between runs, in seconds; 0 keeps none [default: 300]
+    #[arg(long, value_name = "SECONDS", help_heading = "Network access")]
+    tcp_idle_secs: u64,
     /// Maximum size of the network responses recorded with each run of a session, in MiB; 0 records none [default: 16]
     ///
     /// `mcp-v8 session migrate` replays a session's code and answers its calls from these records without sending them.

@@ -5,7 +5,7 @@ import os
 from importlib import import_module
 from types import ModuleType
 
-from . import commands, session_imports, timers, tools, unsupported, waits
+from . import commands, session_imports, socket_polling, timers, tools, unsupported, waits
 from .hooks import after_import
 
 # For each library, our module and the function that patches it. Neither is loaded until code imports the library.
@@ -27,6 +27,10 @@ LIBRARY_PATCHES = {
     "plotly.io": ("libraries", "patch_plotly"),
     "pyarrow": ("libraries", "connect_pyarrow"),
     "random": ("libraries", "patch_random"),
+    "socket": ("sockets", "patch_socket"),
+    "sqlalchemy.dialects": ("sql_engines", "patch_dialects"),
+    "sqlalchemy.engine.create": ("sql_engines", "patch_create_engine"),
+    "ssl": ("secure_sockets", "patch_ssl"),
     "tqdm.std": ("libraries", "patch_tqdm"),
 }
 
@@ -49,6 +53,7 @@ def install() -> None:
     waits.install()
     commands.install()
     unsupported.install()
+    socket_polling.install()
     for name in LIBRARY_PATCHES:
         after_import(name, _patch_library)
 

@@ -5,7 +5,6 @@ Imports, locks and unconnected sockets keep working.
 """
 
 import errno
-import socket
 from collections.abc import Callable
 from functools import partial
 from types import ModuleType
@@ -15,12 +14,12 @@ from .hooks import after_import
 
 type ErrorFactory = Callable[[], Exception]
 
-SOCKETS_MESSAGE = "sockets are not available in this sandbox; for HTTP, use urllib.request, requests or httpx"
+SOCKETS_MESSAGE = "listening and datagram sockets are not available in this sandbox; for HTTP, use urllib.request, requests or httpx"
 THREADS = partial(RuntimeError, "can't start new thread: this sandbox has no threads; use a loop, ThreadPoolExecutor or asyncio.gather")
 PROCESSES = partial(OSError, errno.ENOTSUP, "this sandbox has no processes; use a loop, multiprocessing.Pool, or several tasks")
 POPEN = partial(OSError, errno.ENOTSUP, "background processes are not available in Python; use subprocess.run, or a bash run")
 SOCKETS = partial(OSError, errno.ENOTSUP, SOCKETS_MESSAGE)
-RESOLVER = partial(socket.gaierror, socket.EAI_FAIL, SOCKETS_MESSAGE)
+STREAMS = partial(OSError, errno.ENOTSUP, "asyncio's sockets are not available in this sandbox; use a blocking driver, or httpx for HTTP")
 
 REFUSED: dict[str, dict[str, ErrorFactory]] = {
     "_thread": dict.fromkeys(["start_new_thread", "start_joinable_thread"], THREADS),
@@ -29,12 +28,12 @@ REFUSED: dict[str, dict[str, ErrorFactory]] = {
     "multiprocessing.process": {"BaseProcess.start": PROCESSES},
     "multiprocessing.context": dict.fromkeys(["BaseContext.Manager", "BaseContext.Queue"], PROCESSES),
     "subprocess": {"Popen.__init__": POPEN},
-    "pyodide.webloop": {"WebLoop.subprocess_exec": POPEN, "WebLoop.subprocess_shell": POPEN, "WebLoop.create_server": SOCKETS},
-    "socket": {
-        **{f"socket.{method}": SOCKETS for method in ("bind", "connect", "connect_ex", "listen", "sendmsg", "sendto")},
-        # Emscripten would invent an address for any name.
-        **dict.fromkeys(["getaddrinfo", "gethostbyname", "gethostbyname_ex"], RESOLVER),
+    "pyodide.webloop": {
+        **dict.fromkeys(["WebLoop.subprocess_exec", "WebLoop.subprocess_shell"], POPEN),
+        **dict.fromkeys(["WebLoop.create_connection", "WebLoop.sock_connect"], STREAMS),
+        "WebLoop.create_server": SOCKETS,
     },
+    "socket": {f"socket.{method}": SOCKETS for method in ("bind", "listen", "sendmsg", "sendto")},
 }
 
 

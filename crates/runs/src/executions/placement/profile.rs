@@ -32,7 +32,7 @@ pub(super) fn of(config: &Config) -> u64 {
     add(&config.run.workspace.projects_directory().map(project_names));
     add(&(&config.net.rules, &config.net.ca_file, config.net.limits));
     for secret in &config.net.secrets {
-        add(&(&secret.name, &secret.hosts, &secret.places));
+        add(&(&secret.name, &secret.hosts, &secret.places, secret.is_login));
     }
     let tools = &config.tools;
     add(&(&tools.safe, &tools.approve, &tools.approvers, tools.limits));

@@ -104,6 +104,20 @@ pub(super) fn node_stopped() -> StoredReply {
     )
 }
 
+/// The reply for a task that ends because resuming it could repeat a write.
+pub(super) fn write_in_doubt(message: String) -> StoredReply {
+    StoredReply {
+        called_out: true,
+        ..failed(
+            Status::Failed,
+            ErrorCode::OutcomeUnknown,
+            "OutcomeUnknown",
+            message,
+            None,
+        )
+    }
+}
+
 /// The reply for an execution that was stopped because its owner exceeded an hourly quota.
 pub(super) fn over_quota(error: &QuotaError) -> StoredReply {
     failed(

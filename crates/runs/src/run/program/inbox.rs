@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
-use cluster::proto::{LetterKind, Reason, TaskLetter, TaskRecord, TaskState, TaskStep, TellTask};
+use cluster::proto::{
+    LetterKind, Reason, TaskCallsOut, TaskLetter, TaskRecord, TaskState, TaskStep, TellTask,
+};
 use cluster::state::REPLY_BYTES_MAX;
 use common::caller::Owner;
 use prost::Message as _;
@@ -146,6 +148,17 @@ impl TaskInbox {
     /// Updates what the program is waiting for, without taking a new step.
     pub async fn update_waits(&self, step: TaskStep) -> Result<(), Error> {
         self.write(Kind::TaskStep(step)).await
+    }
+
+    /// Lists a connection in the record as in doubt, until the next step.
+    pub async fn mark_connection_written(&self, connection: String) -> Result<(), Error> {
+        let TaskFence { id, fence } = self.task.clone();
+        self.write(Kind::TaskCallsOut(TaskCallsOut {
+            id,
+            fence: fence.0,
+            connection,
+        }))
+        .await
     }
 
     async fn commit_message(&self, message: TaskLetter) -> Result<(), Error> {

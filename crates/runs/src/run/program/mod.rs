@@ -8,6 +8,7 @@
 //! * `drive`: the loop over slices; `slice`: the host interface of one slice; `step`: the stored checkpoint.
 //! * `pending_calls`: the pending calls, which outlive a slice; `call_task`: performs one call.
 //! * `inbox`: reads and writes the inbox; `recover`: resolves calls that were in flight when a node was lost.
+//! * `recover_connections`: decides about writes to connections that resuming may repeat.
 //! * `signal_request`: parses a wait for a signal; `schema`: validates a signal; `delivery`: matches signals to waits.
 //! * `cancellation`: guards the calls that follow a cancellation.
 //! * `history`: reads the steps of a task; `timeline`: records its calls and waits for people to read.
@@ -22,6 +23,7 @@ mod history;
 mod inbox;
 mod pending_calls;
 mod recover;
+mod recover_connections;
 mod schema;
 mod signal_request;
 mod slice;

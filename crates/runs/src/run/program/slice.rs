@@ -66,6 +66,9 @@ impl RunHost for SliceHost<'_> {
                 .answer(question, &self.workspace, Some(&self.call_context))
                 .boxed();
         }
+        if question.topic() == Topic::Tcp {
+            return self.record.answer(question);
+        }
         if question.topic() != Topic::Pause {
             return self
                 .workspace

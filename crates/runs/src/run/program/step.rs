@@ -7,7 +7,7 @@ use prost::Message as _;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sessions::{HeapId, SessionId};
-use worker_protocol::{Answer, BodyChunk, Call};
+use worker_protocol::{Answer, BodyChunk, Call, Operation};
 
 use super::cancellation::CancellationGuard;
 use super::pending_calls::{ApprovalRequest, ClientRequest};
@@ -84,6 +84,9 @@ pub struct Step {
     /// The requests whose responses were lost, and their repeats.
     #[serde(skip_serializing_if = "RepeatTracker::is_empty")]
     pub repeats: RepeatTracker,
+    /// The warnings about connections, up to this step.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub connection_warnings: Vec<String>,
     /// See `SessionHold.until_ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) hold_until_ms: Option<u64>,
@@ -194,6 +197,11 @@ impl OpenCall {
     /// Whether the call is a connection, which cannot move to another node.
     pub fn is_connection(&self) -> bool {
         CallShape::of(self.operation) == CallShape::Connection
+    }
+
+    /// Whether the call uses a TCP connection. The worker closes such a call at each pause, once it is answered.
+    pub fn is_tcp(&self) -> bool {
+        self.operation == Operation::Tcp as i32
     }
 
     /// Builds the call to send, adding the idempotency key unless the code has set that header itself.

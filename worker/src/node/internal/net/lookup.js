@@ -1,5 +1,6 @@
 // Name resolution. Only the node resolves real names, when it makes a request, because the network rules and secrets
 // apply to names. A socket that connects to a name gets a placeholder address, and its handle passes the name on.
+// `dns.lookup` resolves only the names of `tcp://` entries, to addresses that lead back to them.
 
 const { LOOPBACK_V4, LOOPBACK_V6, isIP, isLocalhost } = require("internal:net/addresses");
 
@@ -31,7 +32,11 @@ const resolveName = (hostname, family) => {
   if (isIP(hostname) !== 0) return { address: hostname, family: isIP(hostname) };
   if (hostname.length > NAME_LENGTH_MAX || !VALID_NAME.test(hostname)) return "invalid";
   const isLocal = isLocalhost(hostname);
-  if (!isLocal && !isSocketConnecting) return "unavailable";
+  if (!isLocal && !isSocketConnecting) {
+    const address = require("internal:net/tcp/routing").placeholderAddress(hostname);
+    if (address === undefined) return "unavailable";
+    return family === 6 ? "invalid" : { address, family: 4 };
+  }
   if (family === 6) return { address: isLocal ? LOOPBACK_V6 : PLACEHOLDER_V6, family };
   return { address: isLocal ? LOOPBACK_V4 : PLACEHOLDER_V4, family: 4 };
 };

@@ -45,10 +45,11 @@ class StreamHandle {
   #onClosed = undefined;
   #isReferenced = true;
   #isClosed = false;
+  #outlivesRun = false;
 
-  /** Connections end with their run, because the timers and tasks that drive them do. */
+  /** Virtual connections end with their run, because the timers and tasks that drive them do. */
   static #closeAll() {
-    const handles = [...activeHandles];
+    const handles = [...activeHandles].filter((handle) => handle.#isClosed || !handle.#outlivesRun);
     for (const handle of handles) {
       const { socket } = handle;
       if (handle.#isClosed || socket === undefined) continue;
@@ -97,8 +98,9 @@ class StreamHandle {
     return this.#isReferenced;
   }
 
-  /** Makes this handle one end of a connection. @param {Net.Endpoint} endpoint */
-  adopt(endpoint) {
+  /** Makes this handle one end of a connection. @param {Net.Endpoint} endpoint @param {boolean} outlivesRun */
+  adopt(endpoint, outlivesRun = false) {
+    this.#outlivesRun = outlivesRun;
     this.#activate();
     this.#endpoint = endpoint;
     endpoint.setReferenced(this.#isReferenced);
@@ -110,8 +112,20 @@ class StreamHandle {
         this.#invoke(this.onread, this, [bytes, bytes.length]);
       },
       onEnd: (code) => this.#invoke(this.onread, this, [undefined, errno(code ?? "EOF")]),
+      onError: (error) => this.fail(error),
     });
     if (this.reading) this.readStart();
+  }
+
+  /** Gives the connection up without closing it, for a TLS socket that continues on it. */
+  abandon() {
+    this.#endpoint?.pause();
+    this.#endpoint = undefined;
+  }
+
+  /** Destroys the socket with an error that says more than a code. @param {Error} error */
+  fail(error) {
+    this.#invoke(this.socket?.destroy, this.socket, [error]);
   }
 
   /**

@@ -26,4 +26,3 @@ exports.alternativeTo = (packages) =>
   packages.map((name) => ALTERNATIVES.find(([names]) => names.split(" ").includes(name))?.[1]).find(Boolean);
 
 exports.USE_A_COMMAND = "run the script with `node` in a shell command, if the server has --allow-commands";
-exports.USE_A_TOOL = "reach the server through an MCP server or a client tool";

@@ -50,6 +50,8 @@ let heard = 0;
 let signals = 0;
 // Calls to a server in this session. They advance only through tasks and timers, so the run does not wait for the node.
 let localCalls = 0;
+// Calls on TCP connections. The node keeps those over a wait, so they do not tie a program to its process.
+let keptCalls = 0;
 /** Set while a server listens. @type {Prelude.LocalCallRouter | undefined} */
 let routeLocally;
 
@@ -101,6 +103,7 @@ internal.openCall = (operation, request, body, listener) => {
 };
 internal.setLocalCallRouter = (router) => void (routeLocally = router);
 internal.openCalls = () => open;
+internal.countKeptCalls = (change) => void (keptCalls += change);
 
 const abandon = (call, isAborted = false) =>
   call.local === undefined ? closeCall(call.id, isAborted || !call.isAnswered) : call.local.close();
@@ -183,7 +186,7 @@ internal.pieceWanted = (id) => {
 // whatever else is open.
 internal.pendingCalls = () =>
   (awaited > 0 ? 16 : 0) | (heard > 0 ? 32 : 0) | (signals > 0 ? 64 : 0) |
-  (MapPrototypeGetSize(open) > signals + localCalls ? 512 : 0);
+  (MapPrototypeGetSize(open) > signals + localCalls + keptCalls ? 512 : 0);
 
 pauseHooks[pauseHooks.length] = () => {
   const aside = { open, awaited, heard, signals, localCalls };

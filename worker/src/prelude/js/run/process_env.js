@@ -54,6 +54,23 @@ const textOf = (value) => {
 let placeholders = { __proto__: null };
 internal.hasSecrets = () => ReflectOwnKeys(placeholders).length > 0;
 
+/** The URLs of the last run's logins, by their names. @type {{ [name: string]: string }} */
+let loginUrls = {};
+
+/** Puts the URLs of this run's logins in place of the earlier ones. What code has put there stays. */
+internal.setLoginUrls = (urls) => {
+  const env = environment();
+  const before = ReflectOwnKeys(loginUrls);
+  for (let i = 0; i < before.length; i++) {
+    if (dataOf(env, before[i]) === loginUrls[before[i]]) ReflectDeleteProperty(env, before[i]);
+  }
+  loginUrls = urls;
+  const names = ReflectOwnKeys(urls);
+  for (let i = 0; i < names.length; i++) {
+    if (!ObjectHasOwn(env, names[i])) put(env, names[i], urls[names[i]]);
+  }
+};
+
 /**
  * Begins a run: its secrets are there, others are gone. What code has put in the place of one stays.
  * @param {string[]} names

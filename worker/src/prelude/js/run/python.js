@@ -74,6 +74,7 @@ const load = async () => {
     builtins: { clearTimeout, fetch, setTimeout, signal, sleep },
     fatal: abortPython,
     fillSeed,
+    sockets: () => requireBuiltin("internal:net/tcp/pull_socket"),
     stackBytes: WASM_STACK_BYTES,
     tools: () => ({ callTool: requireBuiltin("internal:tools/call").callTool, globals: requireBuiltin("internal:tools/globals") }),
     write: (/** @type {1 | 2} */ fd, /** @type {string} */ text) => print(fd === 2 ? ERROR_LEVEL : LOG_LEVEL, text, true),

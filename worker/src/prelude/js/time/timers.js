@@ -2,7 +2,7 @@
 // out at once when it is cleared: what is held is what lives.
 
 const {
-  Map, MapPrototypeClear, MapPrototypeDelete, MapPrototypeGet, MapPrototypeSet, MathTrunc,
+  Map, MapIteratorPrototypeNext, MapPrototypeClear, MapPrototypeDelete, MapPrototypeGet, MapPrototypeSet, MapPrototypeValues, MathTrunc,
   ReflectApply, TypeError, defineGlobal, globalThis, list,
 } = internal.primordials;
 const { asyncContext, isCalledFromModule, setAsyncContext, shared, stopping, untrackedNowMs: nowMs } = host;
@@ -18,6 +18,8 @@ const ONE_SHOT = 0;
 const INTERVAL = 1;
 // Fires if the run is still there, but nothing waits for it (AbortSignal.timeout).
 const BACKGROUND = 2;
+// A database driver's timer. Nothing waits for it either, but it goes on in the next run.
+const KEPT = 3;
 
 const nothing = list();
 
@@ -26,7 +28,11 @@ const byId = new Map();
 let lastId = 0;
 // Timers that are due at the same time fire in the order in which they were last started.
 let lastOrder = 0;
-const live = { [ONE_SHOT]: 0, [INTERVAL]: 0, [BACKGROUND]: 0 };
+const live = { [ONE_SHOT]: 0, [INTERVAL]: 0, [BACKGROUND]: 0, [KEPT]: 0 };
+// The kept timers between two runs, each with the time that it has left as `dueMs`.
+const suspended = new Map();
+// Whether a timer has been set or changed since `keepTimers`.
+let hasUnreviewed = false;
 
 // Puts a timer at its place, starting from `from`, in a heap of `length` timers. It calls nothing:
 // a stack overflow can only be thrown at its start, before it has changed anything.
@@ -75,6 +81,7 @@ const add = (callback, args, delayMs, kind, repeats = kind === INTERVAL, onDisca
     id: ++lastId, order: ++lastOrder, dueMs: nowMs() + delayMs, index: -1, kind, delayMs, callback, args,
     context: asyncContext(), repeats, onDiscard,
   };
+  hasUnreviewed = true;
   // It comes first as soon as a timeout of the same delay would, and leaves time for others from then on.
   if (kind === INTERVAL && delayMs < INTERVAL_MS_MIN) timer.delayMs = INTERVAL_MS_MIN;
   shared[LEFT] = 1;
@@ -86,7 +93,7 @@ const add = (callback, args, delayMs, kind, repeats = kind === INTERVAL, onDisca
 
 const remove = (id) => {
   const timer = MapPrototypeGet(byId, id);
-  if (timer === undefined) return;
+  if (timer === undefined) return void MapPrototypeDelete(suspended, id);
   // An interval that is being called right now is not in the heap.
   if (timer.index !== -1) takeOut(timer);
   MapPrototypeDelete(byId, id);
@@ -227,7 +234,7 @@ internal.clearIntervals = () => retain((timer) => timer.kind !== INTERVAL);
 const clear = () => {
   heap = list();
   MapPrototypeClear(byId);
-  live[ONE_SHOT] = live[INTERVAL] = live[BACKGROUND] = 0;
+  live[ONE_SHOT] = live[INTERVAL] = live[BACKGROUND] = live[KEPT] = 0;
 };
 internal.clearTimers = () => {
   const dropped = heap;
@@ -261,12 +268,60 @@ internal.setTimerReferenced = (id, isReferenced) => {
   live[timer.kind]--;
   timer.kind = kindOf(timer.repeats, isReferenced);
   live[timer.kind]++;
+  hasUnreviewed = true;
+};
+// Makes the timers that `isKept` accepts outlive the run.
+internal.keepTimers = (isKept) => {
+  if (!hasUnreviewed) return;
+  hasUnreviewed = false;
+  for (let i = 0; i < heap.length; i++) {
+    const timer = heap[i];
+    if (timer.kind === KEPT || !isKept(timer.id, timer.kind !== BACKGROUND)) continue;
+    live[timer.kind]--;
+    timer.kind = KEPT;
+    live[KEPT]++;
+  }
+};
+// Returns whether there are any.
+internal.suspendKeptTimers = () => {
+  const now = nowMs();
+  const kept = list();
+  for (let i = 0; i < heap.length; i++) {
+    if (heap[i].kind === KEPT) kept[kept.length] = heap[i];
+  }
+  for (let i = 0; i < kept.length; i++) {
+    remove(kept[i].id);
+    kept[i].dueMs -= now;
+    MapPrototypeSet(suspended, kept[i].id, kept[i]);
+  }
+  return kept.length > 0;
+};
+internal.resumeKeptTimers = () => {
+  const now = nowMs();
+  const timers = MapPrototypeValues(suspended);
+  for (let step = MapIteratorPrototypeNext(timers); !step.done; step = MapIteratorPrototypeNext(timers)) {
+    const timer = step.value;
+    timer.dueMs += now;
+    insert(timer);
+    MapPrototypeSet(byId, timer.id, timer);
+    live[KEPT]++;
+  }
+  MapPrototypeClear(suspended);
+};
+internal.nextUnkeptTimerMs = () => {
+  let dueMs = Infinity;
+  for (let i = 0; i < heap.length; i++) {
+    if (heap[i].kind !== KEPT && heap[i].dueMs < dueMs) dueMs = heap[i].dueMs;
+  }
+  if (dueMs === Infinity) return -1;
+  const ms = dueMs - nowMs();
+  return ms > 0 ? ms : 0;
 };
 internal.listTimers = () => {
   const timers = list();
   for (let i = 0; i < heap.length; i++) {
     const { id, delayMs, dueMs, kind, repeats } = heap[i];
-    timers[i] = { id, delayMs, dueMs, repeats, isReferenced: kind !== BACKGROUND };
+    timers[i] = { id, delayMs, dueMs, repeats, isReferenced: kind < BACKGROUND };
   }
   return timers;
 };

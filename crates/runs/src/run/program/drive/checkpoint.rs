@@ -13,6 +13,7 @@ use sessions::{Attempt, Error, HeapId, Reply, Scope, SessionLock};
 use worker_protocol::Paused;
 
 use super::{APPROVAL_PAUSE_DELAY, CLIENT_PAUSE_DIVISOR, Program, suspended_end};
+use crate::run::connections::{Deposit, Holder};
 use crate::run::program::pending_calls::PendingCallTable;
 use crate::run::program::step::Step;
 use crate::run::program::timeline::TimelineSegment;
@@ -70,7 +71,13 @@ impl Program<'_> {
             packs,
             step: Some(Box::new(plan.waits)),
         };
+        let mut deposit = Deposit::default();
+        if is_suspended {
+            let holder = Holder::Task(self.inbox.task.id.clone());
+            deposit = self.guard.record.context.connections.keep_for(holder).await;
+        }
         let lock = attempt.step(encoded, self.is_cut_due()).boxed().await?;
+        deposit.confirm();
 
         if is_suspended {
             lock.close();
@@ -84,6 +91,7 @@ impl Program<'_> {
         let pending_calls = self.pending_calls.clone();
         let vacated = self.delivery.take_vacated(&pending_calls);
         let mut table = pending_calls.table();
+        table.settle_answered_writes();
         // A node that is shutting down sends no new calls, because it might miss their responses.
         let is_moving = table.should_leave_node(self.guard.inner.draining());
         let released = if is_moving {

@@ -56,11 +56,13 @@ impl Program<'_> {
         let Some(attempt) = attempt else {
             return Ok(reply.into());
         };
+        let mut continued_session = record.context.origin;
         if let Some(Scope::Session(session)) = record.context.origin {
             let overtaken = self
                 .sessions
                 .overtaken_by(session, &self.inbox.task.id)
                 .await?;
+            continued_session.take_if(|_| overtaken.warning().is_some());
             reply.warnings.extend(overtaken.warning());
         }
         let (packs, _references) = workspace.store_packs(&record.owner).await?;
@@ -88,12 +90,15 @@ impl Program<'_> {
                 run::Error::from(Error::Propose(ProposeError::Unknown)),
             )
         };
+        let connections = &record.context.connections;
+        let deposit = connections.keep_for_session(continued_session).await;
         match attempt
             .commit(stored.to_commit(packs), &mut on_unknown)
             .boxed()
             .await?
         {
             AttemptOutcome::Committed(position) => {
+                deposit.confirm();
                 record.context.commands.committed().await;
                 Ok(ExecutionEnd {
                     position: Some(position),

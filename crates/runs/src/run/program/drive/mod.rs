@@ -27,6 +27,7 @@ use super::history::load_step;
 use super::inbox::TaskInbox;
 use super::pending_calls::PendingCalls;
 use super::recover::Recovery;
+use super::recover_connections::{self, ConnectionVerdict};
 use super::slice::SliceHost;
 use super::step::ProgramStart;
 use crate::run::context::CallMode;
@@ -129,6 +130,7 @@ pub(in crate::run) fn drive(
                 inbox.clone(),
                 CallFactory::new(egress.clone(), call_context.clone()),
                 config,
+                Arc::clone(&record.context.connections.table),
             ),
             delivery: Delivery::new(limits.is_python),
             guard,
@@ -161,8 +163,8 @@ pub(in crate::run) fn drive(
                 .await
                 .transpose()?
             {
-                Some(true) => {}
-                Some(false) => return Ok(suspended_end()),
+                Some(ControlFlow::Continue(())) => {}
+                Some(ControlFlow::Break(end)) => return Ok(end),
                 None => return Ok(outcome::cancelled().into()),
             }
         }
@@ -187,8 +189,8 @@ fn suspended_end() -> ExecutionEnd {
 }
 
 impl Program<'_> {
-    /// Prepares to resume from a step. Returns false if the program has to keep waiting.
-    async fn restore_step(&mut self, heap: HeapId) -> Result<bool, Error> {
+    /// Prepares to resume from a step. Breaks with the end of the execution if the program must not resume.
+    async fn restore_step(&mut self, heap: HeapId) -> Result<ControlFlow<ExecutionEnd>, Error> {
         self.guard.record.slot_holder.leave();
         let committed = load_step(&self.sessions, heap).await?;
         let step = committed
@@ -214,6 +216,7 @@ impl Program<'_> {
                 .table()
                 .timeline
                 .restore(&committed, program);
+            self.pending_calls.table().restore_doubts(program);
             let recovery = Recovery {
                 pending_calls: &self.pending_calls,
                 inbox: &self.inbox,
@@ -223,12 +226,20 @@ impl Program<'_> {
                 time_ms: now_ms().max(self.settings.woken_ms),
             };
             if !recovery.settle().await? {
-                return Ok(false);
+                return Ok(ControlFlow::Break(suspended_end()));
+            }
+            let policy = &self.call_context.policy;
+            match recover_connections::settle(&self.pending_calls, &self.inbox, policy).await? {
+                ConnectionVerdict::Resume => {}
+                ConnectionVerdict::Wait => return Ok(ControlFlow::Break(suspended_end())),
+                ConnectionVerdict::End(message) => {
+                    return Ok(ControlFlow::Break(outcome::write_in_doubt(message).into()));
+                }
             }
             self.poll_inbox().await?;
         }
         self.pending_calls.table().resume();
-        Ok(true)
+        Ok(ControlFlow::Continue(()))
     }
 
     /// Makes the next slice a resumption: it evaluates no code, and the byte counters of its calls are reset.

@@ -2,6 +2,7 @@
 
 mod approvals;
 mod client;
+mod connections;
 mod repeats;
 mod secrets;
 mod steps;
@@ -17,6 +18,7 @@ use egress::{
     CallFactory, CallLog, CallShape, FailureCode, REQUEST_BYTES_MAX, RepeatTracker, SingleCall,
 };
 use supervisor::{CallHandler, CallMessage, ProtocolViolation, WorkerSender};
+use tcp::ConnectionTable;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument as _;
@@ -87,6 +89,12 @@ pub(super) struct PendingCallTable {
     pub called_servers: BTreeSet<String>,
     pub timeline: TimelineRecorder,
     pub repeats: RepeatTracker,
+    pub connections: Arc<ConnectionTable>,
+    /// The connections that the task's record lists, because resuming from its last step may repeat a write to them.
+    pub connections_in_doubt: BTreeSet<String>,
+    /// Whether the task has a step of its own, or is taking its first.
+    has_step: bool,
+    planned_steps: u64,
 }
 
 struct PendingCallEntry {
@@ -105,14 +113,26 @@ struct PendingCallEntry {
 }
 
 impl PendingCalls {
-    pub fn new(inbox: TaskInbox, call_factory: CallFactory, config: ProgramsConfig) -> Self {
+    pub fn new(
+        inbox: TaskInbox,
+        call_factory: CallFactory,
+        config: ProgramsConfig,
+        connections: Arc<ConnectionTable>,
+    ) -> Self {
         let nodes = inbox.cluster.state().known_nodes();
         let node = nodes
             .iter()
             .find(|node| Some(node.id) == inbox.cluster.node());
         let node_name = node.map(|node| node.name.clone()).unwrap_or_default();
         let timeline = TimelineRecorder::new(node_name, inbox.task.fence.0);
-        Self(Arc::new_cyclic(|itself| {
+        Self(Arc::new_cyclic(|itself: &Weak<_>| {
+            let table = itself.clone();
+            connections.set_before_write(Box::new(move |server| {
+                Box::pin(connections::before_write(
+                    table.clone(),
+                    tcp::describe(server),
+                ))
+            }));
             Mutex::new(PendingCallTable {
                 itself: itself.clone(),
                 inbox,
@@ -141,6 +161,10 @@ impl PendingCalls {
                 called_servers: BTreeSet::new(),
                 timeline,
                 repeats: RepeatTracker::default(),
+                connections,
+                connections_in_doubt: BTreeSet::new(),
+                has_step: false,
+                planned_steps: 0,
             })
         }))
     }
@@ -293,13 +317,20 @@ impl PendingCallTable {
         // A call that the rules deny is never sent, so it needs no checkpoint.
         let effect = self.call_factory.effect(call.operation, &call.request);
         Ok(match effect.filter(|effect| effect.is_allowed) {
+            // Connecting needs a step only so that there is one to resume from. Its writes are recorded separately.
+            Some(effect) if call.operation() == Operation::Tcp && self.has_step => {
+                (Stage::Safe, effect.what)
+            }
             Some(effect) => (Stage::Due, effect.what),
             None => (Stage::Safe, String::new()),
         })
     }
 
     fn put(&mut self, call: OpenCall) {
-        self.timeline.begin_call(&call);
+        // A program attaches to each of its connections again after every step.
+        if !(call.is_tcp() && tcp::is_attachment(&call.request)) {
+            self.timeline.begin_call(&call);
+        }
         self.open.insert(
             call.id,
             PendingCallEntry {

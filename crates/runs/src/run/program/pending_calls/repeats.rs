@@ -50,9 +50,7 @@ impl PendingCallTable {
             return false;
         };
         // An open stream keeps the program from being suspended.
-        let can_suspend = !self
-            .calls()
-            .any(|call| matches!(call.stage, Stage::Live { .. }));
+        let can_suspend = !self.has_open_stream();
         match effect.rule.unknown {
             _ if needs_approval && can_suspend => self.hold_for_decision(id),
             _ if needs_approval || lost.key.is_some() => return false,

@@ -26,7 +26,11 @@ impl PendingCallTable {
     pub(super) fn hold_for_secret(&mut self, id: u32) -> bool {
         let call = &self.open[&id].call;
         // A streamed body is checked once it is complete. Clients never receive secrets.
-        if call.client.is_some() || matches!(call.stage, Stage::Signal | Stage::Live { .. }) {
+        // A TCP call must go on, because the program moves only once its connections have their answers.
+        if call.client.is_some()
+            || call.is_tcp()
+            || matches!(call.stage, Stage::Signal | Stage::Live { .. })
+        {
             return false;
         }
         let body = call.body.as_ref().map_or(&[][..], |body| &body.0);
@@ -36,10 +40,7 @@ impl PendingCallTable {
             lacks |= self.secrets.len() < SECRETS_MAX && self.secrets.insert(name) && !is_here;
         }
         // A stream in progress cannot move to another node, and may never end.
-        let is_bound = self
-            .calls()
-            .any(|call| matches!(call.stage, Stage::Live { .. }));
-        if lacks && !is_bound {
+        if lacks && !self.has_open_stream() {
             self.moves = Relocation::Wanted;
         }
         // Hold back later calls too, because they may use the same secret.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cluster::proto::{TaskCall, TaskStep};
+use cluster::state::CONNECTIONS_CALL;
 use common::util::clock::now_ms;
 use egress::{CallIdempotencyKey, CallRecord, Effect};
 use worker_protocol::to_worker::Frame;
@@ -13,7 +14,8 @@ use super::super::step::{LOSSES_MAX, OpenCall, Stage, Step, complete_answer, con
 use super::{PendingCallEntry, PendingCallTable};
 
 impl PendingCallTable {
-    /// Whether only signal waits, client calls and calls that await approval are pending, and nothing is left to deliver.
+    /// Whether only signal waits, client calls, calls that await approval and idle TCP connections are pending, and
+    /// nothing is left to deliver.
     pub fn is_idle(&self) -> bool {
         self.held.is_empty()
             && (!self.is_cancel_wanted || self.has_claimed_calls)
@@ -21,7 +23,10 @@ impl PendingCallTable {
                 entry.call.stage == Stage::Signal
                     || entry.call.client.is_some()
                     || entry.awaits_approval()
+                    || (entry.call.is_tcp()
+                        && entry.call.stage == Stage::Live { is_answered: true })
             })
+            && !self.connections.awaits_answer()
     }
 
     /// An answer has not been handed to the code yet.
@@ -32,12 +37,7 @@ impl PendingCallTable {
 
     /// Whether another node could resume the program without losing a call.
     pub fn may_move(&self) -> bool {
-        self.calls().all(|call| {
-            matches!(
-                call.stage,
-                Stage::Safe | Stage::Due | Stage::Offered { .. } | Stage::Signal
-            )
-        })
+        self.sent().next().is_none() && !self.has_open_stream() && !self.connections.awaits_answer()
     }
 
     /// Marks the calls to send once the upcoming step is committed. Returns their ids for [`PendingCallTable::send`].
@@ -93,6 +93,7 @@ impl PendingCallTable {
             cancellation_guard: self.cancellation_guard.clone(),
             abandoned: self.abandoned.clone(),
             repeats: self.repeats.to_stored(),
+            connection_warnings: self.connections.warnings(),
             ..Step::default()
         }
     }
@@ -108,6 +109,10 @@ impl PendingCallTable {
             call: 0,
             what: what.clone(),
         });
+        let connections = self.connections_in_doubt.iter().map(|what| TaskCall {
+            call: CONNECTIONS_CALL,
+            what: what.clone(),
+        });
         TaskStep {
             id: self.inbox.task.id.clone(),
             fence: self.inbox.task.fence.0,
@@ -118,8 +123,9 @@ impl PendingCallTable {
                 .calls()
                 .filter(|call| !matches!(call.stage, Stage::Live { .. }))
                 .map(|call| call.id)
+                .chain(self.connections_in_doubt.first().map(|_| CONNECTIONS_CALL))
                 .collect(),
-            under_way: sent.chain(abandoned).collect(),
+            under_way: sent.chain(abandoned).chain(connections).collect(),
             approvals: self.to_task_approvals(),
             client_calls: self.calls().filter_map(OpenCall::to_client_call).collect(),
             news_seen: inbox_version,
@@ -150,6 +156,10 @@ impl PendingCallTable {
             (self.is_cancelled, self.abandoned) = (step.is_cancelled, step.abandoned.clone());
             self.cancellation_guard = step.cancellation_guard.clone();
             self.repeats = step.repeats.clone();
+            self.has_step = true;
+            for warning in &step.connection_warnings {
+                self.connections.warn(warning.clone());
+            }
         }
         let mut needs_step = !is_own;
         for mut call in step.open.iter().cloned() {
@@ -186,11 +196,13 @@ impl PendingCallTable {
     pub fn resume(&mut self) {
         let stages: Vec<_> = self
             .calls()
-            .map(|call| (call.id, call.stage.clone()))
+            .map(|call| (call.id, call.stage.clone(), call.is_tcp()))
             .collect();
-        for (id, stage) in stages {
+        for (id, stage, is_tcp) in stages {
             match stage {
-                Stage::Safe => self.start_call(id, false),
+                Stage::Safe => self.start_call(id, is_tcp),
+                // The heap has seen nothing of this connection yet, so it can open as a new one.
+                Stage::Live { is_answered: false } if is_tcp => self.start_call(id, true),
                 Stage::Live { is_answered: false } => self.deliver_at(
                     0,
                     Frame::Answer(complete_answer(id, &connection_lost(), Vec::new())),

@@ -173,8 +173,17 @@ fn target_of(call: &OpenCall) -> String {
         method: Option<String>,
         url: Option<String>,
         name: Option<String>,
+        connect: Option<Address>,
+    }
+    #[derive(Deserialize)]
+    struct Address {
+        host: String,
+        port: u16,
     }
     let target: Target = serde_json::from_str(&call.request).unwrap_or_default();
+    if let Some(Address { host, port }) = target.connect.filter(|_| call.what.is_empty()) {
+        return format!("TCP {host}:{port}");
+    }
     if let Some(url) = target.url.and_then(|text| url::Url::parse(&text).ok()) {
         let method = target.method.as_deref().unwrap_or("WebSocket");
         let address = &url[url::Position::BeforeHost..url::Position::AfterPath];

@@ -46,8 +46,8 @@ const explainTruncation = (request, failure) => {
 const rawConnectionError = (authority) =>
   refused(
     `A raw TCP connection to ${authority}`,
-    "only HTTP/1.1 and WebSocket requests can leave the sandbox, and other protocols reach only the servers that " +
-      `this code has started; ${require("internal:packages/alternatives").USE_A_TOOL}`,
+    `start the server with --allow-net tcp://${authority}. Without such an entry, only HTTP/1.1 and WebSocket requests ` +
+      "can leave the sandbox",
   );
 
 module.exports = { callError, explainTruncation, rawConnectionError };

@@ -1,5 +1,5 @@
-// The TCP handle of the virtual network. It connects to a server of this session if one listens at the address, and
-// otherwise to a bridge that turns HTTP requests into host calls.
+// The TCP handle of the virtual network. It connects to a server of this session if one listens at the address, else
+// through the node if a `tcp://` entry or a login covers it, and otherwise to a bridge that turns HTTP requests into host calls.
 
 const { ANY_V4, ANY_V6, isLocalhost, loopbackAddresses, socketAddress, toLocalAddress } = require("internal:net/addresses");
 const { Endpoint } = require("internal:net/endpoint");
@@ -16,6 +16,13 @@ class TCP extends StreamHandle {
   #bindFlags = 0;
   /** @type {Net.Binding | undefined} */
   #binding = undefined;
+  /** Set if the node holds the connection. @type {{ name: string, connection: Net.TcpConnection } | undefined} */
+  #outbound = undefined;
+
+  /** The name under which the node has connected, if it holds the connection. */
+  get remoteName() {
+    return this.#outbound?.name;
+  }
 
   /** As in libuv, a conflict is reported by `listen`. @param {string} address @param {number} port */
   bind(address, port, flags = 0) {
@@ -68,10 +75,14 @@ class TCP extends StreamHandle {
   connect(request, address, port) {
     const { socket } = this;
     if (this.#remote !== undefined) return errno("EISCONN");
-    const hostname = socket._host ?? address;
+    const routing = internal.features().tcp === undefined ? undefined : require("internal:net/tcp/routing");
+    const hostname = socket._host ?? routing?.nameOf(address) ?? address;
     // `localhost` has two addresses, but `dns.lookup` returns only one.
     const route = ports.findRoute(address, port) ?? (isLocalhost(hostname) ? ports.findRoute(hostname, port) : undefined);
     if (route !== undefined && socket.encrypted) return this.completeConnect(request, "EPROTO");
+    // Requests of `node:http` stay on the bridge, where the rules for paths and the secrets apply.
+    const outboundName = route === undefined && !socket._httpMessage ? routing?.routeOf(hostname, port) : undefined;
+    if (outboundName !== undefined) return this.#connectOutbound(request, outboundName, socketAddress(address, port));
     // An HTTP request may still be meant for a real service on that port.
     const isRefused = route === undefined && !socket._httpMessage && loopbackAddresses(address).length > 0 && ports.isVirtualPort(port);
     if (isRefused) return this.completeConnect(request, "ECONNREFUSED");
@@ -92,6 +103,33 @@ class TCP extends StreamHandle {
   /** @param {Net.Request} request @param {string} address @param {number} port */
   connect6(request, address, port) {
     return this.connect(request, address, port);
+  }
+
+  /** @param {Net.Request} request @param {string} name @param {Net.SocketAddress} remote */
+  #connectOutbound(request, name, remote) {
+    const { TcpConnection } = require("internal:net/tcp/connection");
+    const connection = new TcpConnection(name, remote.port, (/** @type {Error | undefined} */ error) => {
+      if (error === undefined) this.completeConnect(request);
+      else this.fail(error);
+    });
+    this.#outbound = { name, connection };
+    this.#remote = remote;
+    this.#local = this.#sourceAddress(remote.address);
+    this.adopt(connection, true);
+    return 0;
+  }
+
+  /** Continues the node's connection of another handle. @param {TCP} other */
+  takeOver(other) {
+    other.abandon();
+    [this.#outbound, this.#local, this.#remote] = [other.#outbound, other.#local, other.#remote];
+    other.#outbound = undefined;
+    if (this.#outbound !== undefined) this.adopt(this.#outbound.connection, true);
+  }
+
+  /** @param {Net.TlsOptions} options @param {(session: Net.TlsSession) => void} onSecured */
+  startTls(options, onSecured) {
+    this.#outbound?.connection.startTls(options, onSecured);
   }
 
   /** Fills in what `bind` has left open. @param {string} destination @returns {Net.SocketAddress} */

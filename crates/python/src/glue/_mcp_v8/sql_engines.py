@@ -1,0 +1,30 @@
+"""Defaults with which SQLAlchemy, and so `pandas.read_sql`, works with a plain database URL."""
+
+from functools import wraps
+from typing import Any
+
+# SQLAlchemy's own default drivers are written in C, and Pyodide lacks them.
+DEFAULT_DIALECTS = {
+    "postgres": "sqlalchemy.dialects.postgresql.pg8000",
+    "postgresql": "sqlalchemy.dialects.postgresql.pg8000",
+    "mysql": "sqlalchemy.dialects.mysql.pymysql",
+    "mariadb": "sqlalchemy.dialects.mysql.pymysql",
+}
+
+
+def patch_dialects(module: Any) -> None:
+    for name, path in DEFAULT_DIALECTS.items():
+        module.registry.register(name, path, "dialect")
+
+
+def patch_create_engine(module: Any) -> None:
+    original = module.create_engine
+
+    @wraps(original)
+    def create_engine(url: object, **options: object) -> object:
+        # A connection can be lost between two runs, and the pool would only find that out by failing a query.
+        if "pool" not in options and not str(url).startswith("sqlite"):
+            options.setdefault("pool_pre_ping", True)
+        return original(url, **options)
+
+    module.create_engine = create_engine

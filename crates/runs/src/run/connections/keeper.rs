@@ -1,0 +1,209 @@
+//! Holds TCP connections between executions, and closes them when their session or task changes.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::{Duration, Instant};
+
+use base::erased;
+use base::names::Name;
+use cluster::node::Cluster;
+use cluster::proto::TaskState;
+use sessions::SessionId;
+use tcp::KeptConnections;
+
+const CHECK_PERIOD: Duration = Duration::from_millis(200);
+
+/// Who may use kept connections next.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(in crate::run) enum Holder {
+    Session(SessionId),
+    /// A durable program that waits, by its task's id.
+    Task(String),
+}
+
+/// What must stay the same for a holder to keep its connections. A session's fence does not qualify, because the end of
+/// a durable program changes that too.
+#[derive(Clone, PartialEq, Eq)]
+struct Tenure {
+    owner: String,
+    reset_ms: u64,
+}
+
+/// The kept connections of a node.
+pub(in crate::run) struct ConnectionKeeper {
+    /// `None` when running standalone, where nothing is kept.
+    cluster: Option<Cluster>,
+    idle: Duration,
+    registry: Mutex<Registry>,
+}
+
+#[derive(Default)]
+struct Registry {
+    entries: HashMap<Holder, Entry>,
+    last_number: u64,
+    is_watched: bool,
+}
+
+struct Entry {
+    number: u64,
+    connections: KeptConnections,
+    tenure: Tenure,
+    since: Instant,
+}
+
+/// Connections that are kept on condition of a commit. Dropping this unconfirmed closes them.
+#[derive(Default)]
+#[must_use]
+pub(in crate::run) struct Deposit(Option<(Arc<ConnectionKeeper>, Holder, u64)>);
+
+impl Deposit {
+    pub fn confirm(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for Deposit {
+    fn drop(&mut self) {
+        if let Some((keeper, holder, number)) = &self.0 {
+            keeper.close(holder, *number);
+        }
+    }
+}
+
+impl ConnectionKeeper {
+    pub fn new(cluster: Option<Cluster>, idle: Duration) -> Arc<Self> {
+        Arc::new(Self {
+            cluster,
+            idle,
+            registry: Mutex::default(),
+        })
+    }
+
+    fn registry(&self) -> MutexGuard<'_, Registry> {
+        self.registry.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether a session would lose connections if it moved.
+    pub fn holds(&self, session: &SessionId) -> bool {
+        self.registry()
+            .entries
+            .contains_key(&Holder::Session(*session))
+    }
+
+    /// Replaces the holder's connections.
+    pub(super) async fn deposit(
+        self: &Arc<Self>,
+        holder: Holder,
+        connections: KeptConnections,
+    ) -> Deposit {
+        let Some(tenure) = self.tenure(&holder).await else {
+            return Deposit::default();
+        };
+        let mut registry = self.registry();
+        registry.last_number += 1;
+        let number = registry.last_number;
+        let entry = Entry {
+            number,
+            connections,
+            tenure,
+            since: Instant::now(),
+        };
+        registry.entries.insert(holder.clone(), entry);
+        if !std::mem::replace(&mut registry.is_watched, true) {
+            erased::spawn(watch(Arc::downgrade(self)));
+        }
+        Deposit(Some((Arc::clone(self), holder, number)))
+    }
+
+    /// Takes the holder's connections, unless it has changed since the last check.
+    pub(super) async fn withdraw(&self, holder: &Holder) -> Option<KeptConnections> {
+        let entry = self.registry().entries.remove(holder)?;
+        let is_valid =
+            entry.since.elapsed() < self.idle && self.tenure(holder).await == Some(entry.tenure);
+        is_valid.then_some(entry.connections)
+    }
+
+    /// Closes the connections of one deposit, unless an execution has taken them since.
+    fn close(&self, holder: &Holder, number: u64) {
+        let entries = &mut self.registry().entries;
+        if entries
+            .get(holder)
+            .is_some_and(|entry| entry.number == number)
+        {
+            entries.remove(holder);
+        }
+    }
+
+    /// `None` if the holder has ended, or is on another node.
+    async fn tenure(&self, holder: &Holder) -> Option<Tenure> {
+        let cluster = self.cluster.as_ref()?;
+        let node = cluster.node()?;
+        match holder {
+            Holder::Session(id) => {
+                let session = cluster.state().session(&id.0).await.ok()??;
+                [0, node].contains(&session.owner_node).then(|| Tenure {
+                    owner: Name::from_stored(&session.name).owner().to_owned(),
+                    reset_ms: session.reset_ms,
+                })
+            }
+            Holder::Task(id) => {
+                let task = cluster.state().task(id).await.ok()??;
+                let may_resume_here = match task.state() {
+                    TaskState::Waiting | TaskState::Queued => true,
+                    TaskState::Running => task.owner_node == node,
+                    _ => false,
+                };
+                may_resume_here.then_some(Tenure {
+                    owner: task.owner,
+                    reset_ms: 0,
+                })
+            }
+        }
+    }
+
+    /// Whether the node is drained, or other nodes may have taken over its sessions. A single node only finds its lease
+    /// late when it is overloaded.
+    fn is_leaving(cluster: &Cluster) -> bool {
+        let state = cluster.state();
+        let record = cluster.node().and_then(|node| state.known_node(node));
+        record.is_some_and(|record| record.draining)
+            || (!cluster.holds_lease() && state.known_nodes().len() > 1)
+    }
+}
+
+/// Closes connections that can no longer be used, so that their transactions release their locks. Ends when none is
+/// left, or with the keeper.
+async fn watch(keeper: Weak<ConnectionKeeper>) {
+    let mut checked_at = None;
+    loop {
+        tokio::time::sleep(CHECK_PERIOD).await;
+        let Some(keeper) = keeper.upgrade() else {
+            return;
+        };
+        let Some(cluster) = &keeper.cluster else {
+            return;
+        };
+        let applied = cluster.state().applied();
+        let is_leaving = ConnectionKeeper::is_leaving(cluster);
+        let to_check: Vec<_> = {
+            let mut registry = keeper.registry();
+            registry
+                .entries
+                .retain(|_, entry| !is_leaving && entry.since.elapsed() < keeper.idle);
+            if registry.entries.is_empty() {
+                registry.is_watched = false;
+                return;
+            }
+            let entries = registry.entries.iter().filter(|_| applied != checked_at);
+            entries
+                .map(|(holder, entry)| (holder.clone(), entry.number, entry.tenure.clone()))
+                .collect()
+        };
+        for (holder, number, tenure) in to_check {
+            if keeper.tenure(&holder).await != Some(tenure) {
+                keeper.close(&holder, number);
+            }
+        }
+        checked_at = applied;
+    }
+}

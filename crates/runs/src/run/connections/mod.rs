@@ -1,0 +1,100 @@
+//! An execution's TCP connections, and their passage to the next execution. `crates/tcp/src/DESIGN.md` has the rules.
+//!
+//! * `keeper`: holds connections between executions, and closes them when their holder changes.
+
+mod keeper;
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use common::caller::Owner;
+use egress::policy::Policy;
+use sessions::Scope;
+use supervisor::BlockingResult;
+use tcp::ConnectionTable;
+use worker_protocol::Operation;
+
+pub(super) use self::keeper::{ConnectionKeeper, Deposit, Holder};
+use super::runs::Inner;
+use super::{RunFeatures, RunScope};
+
+/// The TCP connections of one execution.
+pub(super) struct RunConnections {
+    pub table: Arc<ConnectionTable>,
+    keeper: Arc<ConnectionKeeper>,
+    owner: Owner,
+    /// Whose connections the heap may have left open. Taken by the worker's first blocking call.
+    predecessor: Mutex<Option<Holder>>,
+}
+
+impl RunConnections {
+    /// Also adds the operation and the worker's feature, if the run may have any use for them.
+    pub fn new(
+        node: &Inner,
+        scope: &RunScope<'_>,
+        policy: &Arc<Policy>,
+        features: &mut RunFeatures,
+    ) -> Self {
+        let table = Arc::new(ConnectionTable::new(
+            node.egress.clone(),
+            Arc::clone(policy),
+        ));
+        if let Some(settings) = ConnectionTable::announcement(&node.egress, policy) {
+            features.announce("tcp", settings);
+            features.add_operation(Operation::Tcp, Arc::clone(&table) as _);
+        }
+        let request = scope.request;
+        let is_resumed = request
+            .program
+            .as_ref()
+            .is_some_and(|program| program.step.is_some());
+        let predecessor = match (&request.task, scope.lock.map(|lock| lock.scope())) {
+            _ if request.replay_journal.is_some() => None,
+            (Some(task), _) if is_resumed => Some(Holder::Task(task.id.clone())),
+            (_, Some(Scope::Session(id))) => Some(Holder::Session(id)),
+            _ => None,
+        };
+        Self {
+            table,
+            keeper: Arc::clone(&node.connections),
+            owner: request.owner.clone(),
+            predecessor: Mutex::new(predecessor),
+        }
+    }
+
+    /// Answers a blocking call. The first one takes over what was kept, so a run that is not committed closes it.
+    pub async fn answer(&self, request: &str) -> BlockingResult {
+        let predecessor = self
+            .predecessor
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
+        if let Some(holder) = predecessor
+            && let Some(kept) = self.keeper.withdraw(&holder).await
+            && tcp::is_resumption(request)
+        {
+            self.table.adopt(kept);
+        }
+        let (reply, body) = self.table.answer(request).await;
+        BlockingResult {
+            reply: reply.to_string(),
+            bytes: body.into(),
+        }
+    }
+
+    /// Keeps the connections that the heap has left open. Call this before the commit, because the next execution can
+    /// start as soon as that is done, and confirm the deposit after it.
+    pub async fn keep_for(&self, holder: Holder) -> Deposit {
+        match self.table.take_kept(&self.owner) {
+            Some(kept) => Box::pin(self.keeper.deposit(holder, kept)).await,
+            None => Deposit::default(),
+        }
+    }
+
+    /// Like [`Self::keep_for`], for the execution's session. The connections of any other execution close with it.
+    pub async fn keep_for_session(&self, origin: Option<Scope>) -> Deposit {
+        match origin {
+            Some(Scope::Session(id)) => self.keep_for(Holder::Session(id)).await,
+            _ => Deposit::default(),
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! What callers are told about lost connections and unanswered writes.
+
+use std::time::Duration;
+
+use egress::Failure;
+use egress::policy::Destination;
+
+/// Maximum number of warnings of one execution. A pool's connections share theirs.
+const WARNINGS_MAX: usize = 8;
+const MORE: &str = "further TCP connections were lost, or have writes that may have taken effect";
+
+/// Distinct warnings, in the order in which they arose.
+#[derive(Default)]
+pub(crate) struct Warnings(pub Vec<String>);
+
+impl Warnings {
+    pub fn add(&mut self, warning: String) {
+        let warning = if self.0.len() < WARNINGS_MAX || self.0.contains(&warning) {
+            warning
+        } else {
+            MORE.to_owned()
+        };
+        if !self.0.contains(&warning) {
+            self.0.push(warning);
+        }
+    }
+}
+
+/// The node does not have a connection that the heap has left open.
+pub(crate) fn lost(name: &str, idle: Duration) -> String {
+    format!(
+        "the connection to {name} was lost, with any open transaction: it does not survive a fork, a reset, a killed \
+         run, a move to another node, or {} s without a run (--tcp-idle-secs). A pool reconnects; create any other \
+         client again",
+        idle.as_secs()
+    )
+}
+
+pub(crate) fn denied(to: &Destination, failure: &Failure) -> String {
+    format!("the connection to {to} was closed, with any open transaction, because {failure}")
+}
+
+pub(crate) fn closed_by_server(to: &Destination) -> String {
+    format!(
+        "the connection to {to} was lost, with any open transaction: the server closed it. A pool reconnects; create \
+         any other client again"
+    )
+}
+
+pub(crate) fn broken_after_write(name: &str) -> String {
+    format!(
+        "the connection to {name} ended before its last write was answered, so that write may have taken effect, and \
+         twice if the driver sent it again: check before you repeat it"
+    )
+}
+
+pub(crate) fn unanswered(to: &Destination) -> String {
+    format!(
+        "{to} had not answered the last write when the run ended, so that write may or may not take effect: await \
+         each query, and check before you repeat it"
+    )
+}
+
+pub(crate) fn masked(to: &Destination) -> String {
+    format!(
+        "{to} sent the password of its login, which was replaced with asterisks; give the login a role that cannot \
+         read it"
+    )
+}

@@ -1,5 +1,5 @@
 //! Passes the linker arguments that set the worker's segment layout and wrap V8 internals, lists the built-in modules,
-//! and prepares the sources that come from Deno's crates.
+//! and prepares the time zone rules and the sources that come from Deno's crates.
 
 #[path = "build/archives.rs"]
 mod archives;
@@ -19,8 +19,12 @@ mod module_list;
 mod scripts;
 #[path = "build/strip_types.rs"]
 mod strip_types;
+#[path = "build/time_zones.rs"]
+mod time_zones;
 #[path = "build/wraps.rs"]
 mod wraps;
+#[path = "build/zone_rules.rs"]
+mod zone_rules;
 
 use std::path::Path;
 
@@ -32,6 +36,8 @@ fn main() {
     }
     let list = Path::new(&out).join("node_modules.rs");
     std::fs::write(list, module_list::generate()).expect("a writable OUT_DIR");
+    let zones = Path::new(&out).join("time_zones.dat");
+    std::fs::write(zones, time_zones::package()).expect("a writable OUT_DIR");
     if let Err(message) = deno::prepare(Path::new(&out)) {
         println!("cargo::error={message}");
     }

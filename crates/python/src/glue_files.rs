@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use common::util::hex;
 use sha2::{Digest as _, Sha256};
 
+use super::time_zones;
+
 macro_rules! embed {
     ($($path:literal,)*) => {
         &[$(($path, include_str!(concat!("glue/", $path))),)*]
@@ -36,6 +38,9 @@ const FILES: &[(&str, &str)] = embed![
     "_mcp_v8/integers.py",
     "_mcp_v8/ipython.py",
     "_mcp_v8/libraries.py",
+    "_mcp_v8/local_time.py",
+    "_mcp_v8/locales.py",
+    "_mcp_v8/loop_control.py",
     "_mcp_v8/magics.py",
     "_mcp_v8/mapped_files.py",
     "_mcp_v8/numpy_view.py",
@@ -55,7 +60,10 @@ const FILES: &[(&str, &str)] = embed![
     "_mcp_v8/sockets.py",
     "_mcp_v8/sql_engines.py",
     "_mcp_v8/stand_ins.py",
+    "_mcp_v8/system_calls.py",
     "_mcp_v8/texts.py",
+    "_mcp_v8/thread_waits.py",
+    "_mcp_v8/time_zones.py",
     "_mcp_v8/timers.py",
     "_mcp_v8/tools.py",
     "_mcp_v8/tracebacks.py",
@@ -73,6 +81,7 @@ const FILES: &[(&str, &str)] = embed![
     "free_memory.js",
     "journals.js",
     "loader.js",
+    "local_time.js",
     "location.js",
     "main.js",
     "operations.js",
@@ -81,6 +90,8 @@ const FILES: &[(&str, &str)] = embed![
     "randomness.js",
     "recursion.js",
     "scheduler.js",
+    "strftime.js",
+    "time_zones.js",
     "transactions.js",
 ];
 
@@ -91,6 +102,7 @@ pub fn id() -> String {
         hash.update(format!("{path} {}\n", text.len()));
         hash.update(text);
     }
+    hash.update(time_zones::version());
     format!("python+glue@{:.16}", hex::encode(&hash.finalize()))
 }
 
@@ -99,6 +111,7 @@ pub fn files() -> BTreeMap<String, Vec<u8>> {
         .iter()
         .chain(&[("package.json", r#"{"type":"module"}"#)])
         .map(|&(path, text)| (path.to_owned(), text.as_bytes().to_vec()))
+        .chain(time_zones::files())
         .collect()
 }
 

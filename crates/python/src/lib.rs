@@ -6,7 +6,7 @@
 //! * `setup`: the background task; `template`: the stored templates.
 //! * `resolver`, `demands`: choose the wheels; `sources`, `runtime`: download and verify; `lock_file`, `index`: formats.
 //! * `distribution`: the stored result; `supply`: assembles and extends it; `provider`: answers a worker's requests.
-//! * `glue_files`: embeds `glue/`, which runs in the worker.
+//! * `glue_files`: embeds `glue/`, which runs in the worker; `time_zones`: the database that comes with it.
 
 mod demands;
 mod distribution;
@@ -21,5 +21,6 @@ mod setup;
 mod sources;
 mod supply;
 mod template;
+mod time_zones;
 
 pub use self::setup::PythonSetup;

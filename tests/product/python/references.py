@@ -1,4 +1,4 @@
-"""Downloads what the differential tests compare with: native CPython, a Node.js that has JSPI, and CPython's tests."""
+"""Downloads what tests and benchmarks compare with: native CPython, Node.js, CPython's tests and the time zone database."""
 
 import json
 import os
@@ -31,6 +31,16 @@ def native_programs():
         output_of(directory / "conda/bin/python", "-m", "pip", "install", "--no-compile", "--only-binary=:all:", *pins)
 
     return cached_directory(f"native-{PYTHON_VERSION}-{NODE_VERSION}", install) / "conda/bin"
+
+
+def time_zone_directory(version):
+    """PyPI's build of an IANA release. It numbers 2026a as 2026.1."""
+    pin = f"tzdata=={version[:4]}.{ord(version[4]) - ord('a') + 1}"
+
+    def install(directory):
+        output_of(native_programs() / "python", "-m", "pip", "install", "--no-compile", "--only-binary=:all:", f"--target={directory}", pin)
+
+    return cached_directory(f"tzdata-{version}", install) / "tzdata/zoneinfo"
 
 
 def cpython_tests():

@@ -24,6 +24,7 @@ mod run;
 mod shadowing;
 mod source;
 mod stateless;
+mod time_zones;
 mod warm_up;
 mod wasm_stacks;
 mod wasm_tiering;
@@ -57,6 +58,7 @@ impl Isolate<'_, '_, '_> {
         flags: &str,
         body: impl FnOnce(&mut Isolate<'_, '_, '_>) -> std::convert::Infallible,
     ) -> ! {
+        time_zones::install();
         flags::set(flags);
         flag_patches::locate();
         v8::V8::set_entropy_source(|buffer: &mut [u8]| {

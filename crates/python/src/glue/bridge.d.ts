@@ -42,11 +42,16 @@ declare namespace Bridge {
 
   interface EmscriptenModule {
     ERRNO_CODES: Record<string, number>;
+    HEAP32: Int32Array;
     HEAPU8: Uint8Array;
     HEAPU32: Uint32Array;
     SYSCALLS: { getStr(address: number): string };
     /** loader.js calls this before each fcntl(2). */
     onFileControl?(fd: number, command: number, argumentsAddress: number): void;
+    /** The address of C's `tzname`. */
+    _tzname: number;
+    stringToNewUTF8(text: string): number;
+    UTF8ToString(address: number): string;
     mmapAlloc(length: number): number;
     FS: {
       ErrnoError: new (errno: number) => { errno: number };

@@ -6,6 +6,7 @@ import process from "node:process";
 import { runCommand, setAlarm } from "./commands.js";
 import { trackDatabases } from "./databases.js";
 import { fileActivity, fileVersion, mountSessionFiles } from "./files.js";
+import { localTimeFunctions } from "./local_time.js";
 import { createOperations } from "./operations.js";
 import { trackTransactions } from "./transactions.js";
 
@@ -59,6 +60,7 @@ export function installBridge(pyodide, host) {
   mountSessionFiles(pyodide._module, databases.onMapped, transactions.isOutdated);
   pyodide.registerJsModule("_mcp_v8_bridge", {
     ...createOperations(host),
+    ...localTimeFunctions,
     file_version: fileVersion,
     file_generation: () => fileActivity.generation,
     derive_key: deriveKey,

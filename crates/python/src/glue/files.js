@@ -150,7 +150,7 @@ export function mountSessionFiles(module, onMapped, isOutdated) {
       else if (size !== undefined) truncateSync(path, size);
       if (atime !== undefined || mtime !== undefined) {
         const stats = statSync(path);
-        utimesSync(path, new Date(atime ?? stats.atimeMs), new Date(mtime ?? stats.mtimeMs));
+        utimesSync(path, new Date(Math.round(atime ?? stats.atimeMs)), new Date(Math.round(mtime ?? stats.mtimeMs)));
       }
     },
     mknod(parent, name, mode) {

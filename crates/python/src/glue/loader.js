@@ -4,7 +4,9 @@
 
 import { constants, readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
+import { replaceTimeFunctions } from "./local_time.js";
 import { currentFrameIndex } from "./location.js";
+import { installTimeZones } from "./time_zones.js";
 
 /** Libraries keep their caches here, because the home directory is the workspace. */
 const CACHE_DIRECTORY = "/var/cache";
@@ -120,6 +122,7 @@ export async function loadRuntime(host) {
   /** @param {any} source @param {any} [imports] @returns {Promise<any>} */
   WebAssembly.instantiate = (source, imports) => {
     observeFileControl(imports?.env, () => module);
+    replaceTimeFunctions(imports?.env, () => module);
     return instantiate(source, imports);
   };
   try {
@@ -139,6 +142,7 @@ export async function loadRuntime(host) {
     hideEvictedFrames(pyodide._module);
     interceptFatalErrors(pyodide, host);
     copyGluePackage(pyodide, host);
+    installTimeZones(pyodide, host);
     return pyodide;
   } finally {
     process.binding = binding;

@@ -5,7 +5,18 @@ import os
 from importlib import import_module
 from types import ModuleType
 
-from . import commands, session_imports, socket_polling, timers, tools, unsupported, waits
+from . import (
+    commands,
+    local_time,
+    loop_control,
+    session_imports,
+    socket_polling,
+    system_calls,
+    timers,
+    tools,
+    unsupported,
+    waits,
+)
 from .hooks import after_import
 
 # For each library, our module and the function that patches it. Neither is loaded until code imports the library.
@@ -16,9 +27,17 @@ LIBRARY_PATCHES = {
     "urllib3.contrib.emscripten": ("http_socket", "disable_browser_transport"),
     "httpx": ("httpx_transport", "patch_httpx"),
     "mmap": ("mapped_files", "patch_mmap"),
+    "concurrent.futures": ("pools", "patch_futures"),
     "concurrent.futures.thread": ("pools", "patch_thread_executor"),
     "concurrent.futures.process": ("pools", "patch_process_executor"),
     "multiprocessing.pool": ("pools", "patch_multiprocessing"),
+    "queue": ("thread_waits", "patch_queue"),
+    "threading": ("thread_waits", "patch_threading"),
+    "locale": ("locales", "patch_locale"),
+    "fcntl": ("system_calls", "patch_fcntl"),
+    "signal": ("system_calls", "patch_signal"),
+    "dateutil.zoneinfo": ("time_zones", "patch_dateutil"),
+    "pytz": ("time_zones", "patch_pytz"),
     "hashlib": ("libraries", "patch_hashlib"),
     "IPython.core.display_functions": ("libraries", "patch_ipython"),
     "matplotlib._text_helpers": ("libraries", "patch_glyph_warning"),
@@ -51,6 +70,9 @@ def install() -> None:
     session_imports.install()
     timers.install()
     waits.install()
+    loop_control.install()
+    local_time.install()
+    system_calls.install()
     commands.install()
     unsupported.install()
     socket_polling.install()

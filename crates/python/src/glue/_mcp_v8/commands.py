@@ -81,6 +81,8 @@ def run(
         raise OSError(errno.ENOTSUP, f"subprocess.run does not support {', '.join(unsupported)} in this sandbox")
     if input is not None and stdin is not None:
         raise ValueError("pass either input or stdin")
+    if stdout == subprocess.STDOUT:
+        raise ValueError("STDOUT can only be used for stderr")
     if capture_output:
         if stdout is not None or stderr is not None:
             raise ValueError("pass either capture_output, or stdout and stderr")

@@ -17,6 +17,8 @@ from . import operations, runs, texts
 from .timers import _result_of
 
 CANCEL_GRACE_SECS = 5
+# Each one suspends a stack of its own.
+NESTED_RUNS_MAX = 50
 TASKS_NAMED_MAX = 5
 WARNING_BYTES_MAX = 1000
 
@@ -26,8 +28,11 @@ _callback_ids = itertools.count()
 _callbacks: dict[int, tuple[Any, asyncio.Handle]] = {}
 # The unfinished tasks of the enclosing `asyncio.run`.
 _scope: ContextVar[TaskSet | None] = ContextVar("asyncio_run_tasks", default=None)
+_depth = ContextVar("asyncio_run_depth", default=0)
 # Tasks that have outlived their run. The references keep their `finally` blocks from running during a later run.
 _abandoned: set[asyncio.Task[Any]] = set()
+# The tasks of `run_in_executor`, with their results.
+executor_results: dict[asyncio.Task[Any], asyncio.Future[Any]] = {}
 
 
 def install() -> None:
@@ -67,6 +72,7 @@ def run_callback(callback_id: int) -> None:
 
 
 def end_run(state: runs.Run) -> None:
+    _finish_executor_calls(state.tasks)
     _cancel_leftovers(state)
     # asyncio would log these when it frees the tasks, which can be in a later run or never.
     errors = [task.exception() for task in (*state.failed_tasks, *state.tasks) if _has_unseen_error(task)]
@@ -74,6 +80,13 @@ def end_run(state: runs.Run) -> None:
     if errors:
         described = texts.describe(errors[:TASKS_NAMED_MAX], WARNING_BYTES_MAX)[0]
         state.warnings.append(f"{len(errors)} of the run's asyncio tasks failed without being awaited: {described}")
+
+
+def _finish_executor_calls(tasks: TaskSet) -> None:
+    """Like threads, they run even if nothing awaits them."""
+    results = [executor_results[task] for task in tasks if task in executor_results and not executor_results[task].done()]
+    if results and runs.current.cancellation is None:
+        wait(asyncio.wait(results))
 
 
 def _has_unseen_error(task: asyncio.Task[Any]) -> bool:
@@ -155,13 +168,30 @@ def _create_task(loop: Any, coro: Coroutine[Any, Any, Any], **options: Any) -> a
 
 def _asyncio_run[T](main: Awaitable[T], *, debug: bool | None = None, loop_factory: object = None) -> T:
     """Runs `main` on the only event loop, and then cancels the tasks that it has left behind."""
+    tasks: TaskSet = {}
+    try:
+        return run_in_scope(main, copy_context(), tasks)
+    finally:
+        close_scope(tasks)
+
+
+def run_in_scope[T](main: Awaitable[T], context: Context, tasks: TaskSet) -> T:
+    """Keeps the unfinished tasks that `main` creates in `tasks`."""
     if not isawaitable(main):
         raise TypeError("An asyncio.Future, a coroutine or an awaitable is required")
-    tasks: TaskSet = {}
-    context = copy_context()
+    if _depth.get() >= NESTED_RUNS_MAX:
+        raise RecursionError(f"asyncio.run is nested more than {NESTED_RUNS_MAX} times")
     context.run(_scope.set, tasks)
-    try:
+    context.run(_depth.set, _depth.get() + 1)
+    if not asyncio.iscoroutine(main):
         return wait(context.run(lambda: asyncio.ensure_future(main)))
-    finally:
-        if tasks:
-            _cancel(list(tasks), None)
+    task = asyncio.get_event_loop().create_task(main, context=context)
+    tasks[task] = None
+    task.add_done_callback(lambda _: tasks.pop(task, None))
+    return wait(task)
+
+
+def close_scope(tasks: TaskSet) -> None:
+    _finish_executor_calls(tasks)
+    if unfinished := [task for task in tasks if not task.done()]:
+        _cancel(unfinished, None)

@@ -6,6 +6,7 @@ import inspect
 import itertools
 import json
 import logging
+import operator
 import os
 import sys
 from functools import wraps
@@ -112,7 +113,8 @@ def patch_hashlib(module: Any) -> None:
         return derive(password, salt, length, digest=digest.name.replace("_", "-"), iterations=iterations)
 
     def scrypt(password: bytes, *, salt: bytes, n: int, r: int, p: int, maxmem: int = 0, dklen: int = 64) -> bytes:
-        # Node.js would replace a zero by its default.
+        # Node.js would replace a zero or None by its default.
+        n, r, p, maxmem = map(operator.index, (n, r, p, maxmem))
         if 0 in (n, r, p):
             raise ValueError("n, r and p must be greater than 0")
         return derive(password, salt, dklen, N=n, r=r, p=p, maxmem=maxmem or 32 << 20)

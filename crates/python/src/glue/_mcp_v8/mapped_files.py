@@ -30,9 +30,20 @@ class MappedFile(mmap.mmap):
         """Writes all changes, because Emscripten rejects a range that starts inside a mapping."""
         super().flush()
 
+    def resize(self, size: int, /) -> None:
+        try:
+            super().resize(size)
+        except OSError as error:
+            if error.errno != errno.ENOMEM:
+                raise
+            raise OSError(errno.ENOTSUP, "a mapping cannot be resized in this sandbox; close it, and map the file again") from None
+
     def close(self) -> None:
         super().close()
         _close(vars(self).pop("_descriptor", -1))
+
+    def __repr__(self) -> str:
+        return super().__repr__().replace(MappedFile.__name__, "mmap.mmap", 1)
 
     def __exit__(self, *_details: object) -> None:
         self.close()

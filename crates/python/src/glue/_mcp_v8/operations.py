@@ -27,6 +27,8 @@ class Script(NamedTuple):
 
     deadline: asyncio.Future[None]
     held_callbacks: list[int]
+    # On the clock of `time.time`.
+    end_time: float | None
 
     def owns(self, context: Context) -> bool:
         return context.get(script_deadline) is self.deadline
@@ -58,6 +60,8 @@ class Failure(NamedTuple):
 class Operation(asyncio.Future[Any]):
     """An operation that starts immediately, whether or not it is awaited. Cancelling the future aborts it."""
 
+    started_count = 0
+
     def __init__(
         self,
         name: str,
@@ -75,6 +79,7 @@ class Operation(asyncio.Future[Any]):
         self._controller = _mcp_v8_bridge.start_operation(name, request_json, payload, create_once_callable(self._settle))
         self._run = runs.current
         self._run.operations[self] = None
+        Operation.started_count += 1
 
     def __bool__(self) -> bool:
         # Otherwise `if answer:` would take a pending signal for a yes.

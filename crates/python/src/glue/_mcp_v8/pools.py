@@ -1,14 +1,58 @@
 """Thread and process pools that run each call when it is submitted."""
 
+import os
 import pickle
 import sys
+import time
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Executor, Future
 from contextlib import suppress
-from functools import partial
+from functools import partial, wraps
 from typing import Any, Self
 
+from . import runs
+from .callers import is_user_code
+from .thread_waits import is_in_pool
+
 type Function = Callable[..., Any]
+
+CAUSE = "The sandbox has no threads, so a pool runs each call to its end when it is submitted."
+TIMEOUT_WARNING = f"A call in a pool took longer than its timeout, which had no effect. {CAUSE} Use asyncio.wait_for with asyncio.to_thread."
+CANCEL_WARNING = f"Cancelling the calls in a pool had no effect. {CAUSE} Submit only the calls that should run."
+
+
+class FinishedFuture(Future[Any]):
+    duration_secs = 0.0
+
+    def check_timeout(self, timeout_secs: float | None) -> None:
+        if timeout_secs is not None and self.duration_secs > timeout_secs:
+            runs.current.warn_once(TIMEOUT_WARNING)
+
+    def result(self, timeout: float | None = None) -> Any:
+        self.check_timeout(timeout)
+        return super().result()
+
+    def exception(self, timeout: float | None = None) -> BaseException | None:
+        self.check_timeout(timeout)
+        return super().exception()
+
+    def cancel(self) -> bool:
+        # `Executor.map` cancels each future after it has read the result.
+        if is_user_code(sys._getframe().f_back):
+            runs.current.warn_once(CANCEL_WARNING)
+        return False
+
+
+def _checking_timeout(function: Function) -> Function:
+    @wraps(function)
+    def call(fs: Iterable[Future[Any]], timeout: float | None = None, *args: object, **options: object) -> object:
+        futures = list(fs)
+        for future in futures:
+            if isinstance(future, FinishedFuture):
+                future.check_timeout(timeout)
+        return function(futures, timeout, *args, **options)
+
+    return call
 
 
 def _copy(value: Any) -> Any:
@@ -28,34 +72,41 @@ class ThreadPoolExecutor(Executor):
         self, max_workers: int | None = None, thread_name_prefix: str = "", initializer: Function | None = None, initargs: Any = ()
     ) -> None:
         if max_workers is not None and max_workers < 1:
-            raise ValueError("the number of workers must be greater than 0")
-        self._max_workers = max_workers or 1
+            raise ValueError("max_workers must be greater than 0")
+        self._max_workers = max_workers or min(32, (os.process_cpu_count() or 1) + 4)
         self._shutdown = False
         if initializer is not None:
             initializer(*initargs)
 
-    def submit(self, fn: Function, /, *args: Any, **kwargs: Any) -> Future[Any]:
+    def submit(self, fn: Function, /, *args: Any, **kwargs: Any) -> FinishedFuture:
         if self._shutdown:
             raise RuntimeError("cannot schedule new futures after shutdown")
-        future: Future[Any] = Future()
+        future = FinishedFuture()
+        start_secs = time.monotonic()
+        token = is_in_pool.set(True)
         try:
             future.set_result(fn(*args, **kwargs))
         # The cancellation of a task must reach the caller at once.
         except (Exception, SystemExit) as error:
             future.set_exception(error)
+        finally:
+            is_in_pool.reset(token)
+        future.duration_secs = time.monotonic() - start_secs
         return future
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         self._shutdown = True
+        if cancel_futures and is_user_code(sys._getframe().f_back):
+            runs.current.warn_once(CANCEL_WARNING)
 
 
 class ProcessPoolExecutor(ThreadPoolExecutor):
     def __init__(
         self, max_workers: int | None = None, mp_context: object = None, initializer: Function | None = None, initargs: Any = (), **_: Any
     ) -> None:
-        super().__init__(max_workers, "", initializer, _copy(initargs))
+        super().__init__(1 if max_workers is None else max_workers, "", initializer, _copy(initargs))
 
-    def submit(self, fn: Function, /, *args: Any, **kwargs: Any) -> Future[Any]:
+    def submit(self, fn: Function, /, *args: Any, **kwargs: Any) -> FinishedFuture:
         return super().submit(_call_with_copies, fn, *args, **kwargs)
 
 
@@ -69,7 +120,7 @@ class AsyncResult:
             error_callback(self._future.exception())
 
     def get(self, timeout: float | None = None) -> Any:
-        return self._future.result()
+        return self._future.result(timeout)
 
     def successful(self) -> bool:
         return self._future.exception() is None
@@ -78,7 +129,7 @@ class AsyncResult:
         return True
 
     def wait(self, timeout: float | None = None) -> None:
-        pass
+        self._future.check_timeout(timeout)
 
 
 class Pool:
@@ -131,6 +182,10 @@ def patch_thread_executor(module: Any) -> None:
     module.ThreadPoolExecutor = ThreadPoolExecutor
     # The package caches the class at its first use.
     vars(sys.modules["concurrent.futures"])["ThreadPoolExecutor"] = ThreadPoolExecutor
+
+
+def patch_futures(module: Any) -> None:
+    vars(module).update(wait=_checking_timeout(module.wait), as_completed=_checking_timeout(module.as_completed))
 
 
 def patch_process_executor(module: Any) -> None:

@@ -12,7 +12,7 @@ from functools import partial
 from types import ModuleType
 from typing import Any
 
-from . import figures, session_imports
+from . import figures, local_time, session_imports
 from .callers import is_user_code
 
 STREAMS = ("stdin", "stdout", "stderr")
@@ -32,6 +32,7 @@ class ProcessState:
         self._parts: list[tuple[Callable[[Any], object], object]] = [
             (_exchange_directory, directory),
             (_exchange_environment, environment),
+            (local_time.exchange_zone, environment.get("TZ", "")),
             (_exchange_descriptors, self._descriptors),
             (_exchange_figures, {}),
             (_exchange_recursion_limit, sys.getrecursionlimit()),

@@ -74,7 +74,7 @@ def _run_in_state(arguments: list[str], state: ProcessState, timeout_secs: float
     end_time = min(filter(None, (_end_time, None if timeout_secs is None else time.time() + timeout_secs)), default=None)
     timer = None if end_time is None else loop.call_later(end_time - time.time(), deadline.set_result, None)
     held_callbacks: list[int] = []
-    state.add(operations, active_script=Script(deadline, held_callbacks))
+    state.add(operations, active_script=Script(deadline, held_callbacks, end_time))
     state.add(sys.modules[__name__], _end_time=end_time)
     handler = signal.signal(signal.SIGALRM, _interrupt)
     try:

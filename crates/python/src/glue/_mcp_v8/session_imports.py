@@ -69,6 +69,8 @@ def install() -> None:
     sys.path[:] = [*entries[:position], "", "/workspace", *entries[position:]]
     sys.path_importer_cache.pop("/workspace", None)
     vars(builtins)["__import__"] = _import
+    # `warnings` skips the frames of files with such a name, so a deprecated module's warning points to the code that imports it.
+    _import.__code__ = _import.__code__.replace(co_filename=f"{__file__} (importlib._bootstrap)")
     vars(importlib)["import_module"] = _after_unloading(importlib.import_module)
     vars(importlib)["reload"] = _reload
     SourceFileLoader.get_code = _get_code  # type: ignore[method-assign, assignment]

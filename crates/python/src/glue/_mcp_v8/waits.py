@@ -9,7 +9,7 @@ from typing import Any
 
 from pyodide.ffi import can_run_sync
 
-from . import call_sites
+from . import call_sites, operations
 from .hooks import after_import
 from .operations import Failure, Operation, block
 from .timers import Timer
@@ -69,6 +69,9 @@ def _time_sleep(seconds: float, /) -> None:
         raise TypeError(f"'{type(seconds).__name__}' object cannot be interpreted as an integer or float")
     if not float(seconds) >= 0:
         raise ValueError("sleep length must be non-negative")
+    if (script := operations.active_script) is not None and script.end_time is not None:
+        # The worker refuses a sleep beyond the run's time limit, but the script's own limit will end this one.
+        seconds = min(float(seconds), max(script.end_time - time.time(), 0) + 1)
     if can_run_sync():
         block(Operation("sleep", float(seconds) * 1000))
     else:

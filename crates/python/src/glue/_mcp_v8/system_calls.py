@@ -1,0 +1,91 @@
+"""Warns when the user's code calls a system function whose effect differs from that on Linux, and explains missing ones."""
+
+import math
+import os
+import sys
+import time
+from collections.abc import Callable
+from functools import wraps
+from types import ModuleType
+from typing import Any, NoReturn
+
+from . import cells, runs
+from .callers import is_user_code
+from .operations import Operation
+
+INHERITANCE = "Every file descriptor counts as inheritable in this sandbox, and no program inherits one."
+ENVIRONMENT = "os.putenv and os.unsetenv do not affect the programs that this sandbox starts. Change os.environ instead."
+WARNINGS = {
+    "get_inheritable": INHERITANCE,
+    "set_inheritable": INHERITANCE,
+    "set_blocking": "os.set_blocking has no effect on files and pipes in this sandbox. A pipe has no size limit, and never blocks.",
+    "putenv": ENVIRONMENT,
+    "unsetenv": ENVIRONMENT,
+    "pathconf": "os.pathconf returns constants in this sandbox, whatever the path.",
+    "fpathconf": "os.fpathconf returns constants in this sandbox, whatever the file.",
+}
+FILE_TIME_WARNING = "os.utime has rounded a time, because this sandbox stores the times of files in milliseconds."
+CPU_TIME_WARNING = "time.process_time measures elapsed time in this sandbox, so it includes waits and the time between runs."
+TIMERS = ("alarm", "setitimer")
+TIMER_ADVICE = "this sandbox has no timer signals; use asyncio.timeout, subprocess.run(timeout=...), or the run's own time limit"
+
+# The cell and the number of operations at the last reading of the CPU time.
+_last_reading: tuple[str, int] | None = None
+
+
+def install() -> None:
+    for name, warning in WARNINGS.items():
+        _warn_if(os, name, warning, lambda *_args, **_options: True)
+    _warn_if(os, "utime", FILE_TIME_WARNING, _has_fine_times)
+    for name in "process_time", "process_time_ns":
+        _warn_if(time, name, CPU_TIME_WARNING, _has_waited)
+    vars(math)["fma"] = wraps(math.fma)(_fused_multiply_add)
+
+
+def _warn_if(module: ModuleType, name: str, warning: str, differs: Callable[..., bool]) -> None:
+    original = getattr(module, name)
+
+    @wraps(original)
+    def call(*args: object, **options: object) -> object:
+        result = original(*args, **options)
+        if is_user_code(sys._getframe().f_back) and differs(*args, **options):
+            runs.current.warn_once(warning)
+        return result
+
+    setattr(module, name, call)
+    capabilities: set[Any]
+    for capabilities in os.supports_fd, os.supports_dir_fd, os.supports_follow_symlinks:
+        if original in capabilities:
+            capabilities.add(call)
+
+
+def _has_fine_times(_path: object = None, times: Any = None, *, ns: Any = (), **_options: object) -> bool:
+    microseconds = [round(secs * 1e6) for secs in times or ()] + [round(nanos / 1000) for nanos in ns]
+    return any(value % 1000 for value in microseconds)
+
+
+def _has_waited() -> bool:
+    global _last_reading
+    previous, _last_reading = _last_reading, (cells.next_name, Operation.started_count)
+    return previous not in (None, _last_reading)
+
+
+def _fused_multiply_add(x: float, y: float, z: float, /, *, _original: Callable[..., float] = math.fma) -> float:
+    """The C library loses the sign of a product that underflows."""
+    result = _original(x, y, z)
+    return float(x) * float(y) if result == 0 and float(z) == 0 and float(x) and float(y) else result
+
+
+def patch_fcntl(module: Any) -> None:
+    _warn_if(module, "fcntl", INHERITANCE, lambda _descriptor, command, *_args: command in (module.F_GETFD, module.F_SETFD))
+
+
+def patch_signal(module: Any) -> None:
+    """The functions stay missing, because libraries check for them."""
+
+    def explain(name: str) -> NoReturn:
+        advice = f": {TIMER_ADVICE}" if name in TIMERS else ""
+        raise AttributeError(f"module 'signal' has no attribute {name!r}{advice}", name=name, obj=module)
+
+    explain.__module__ = module.__name__
+    module.__getattr__ = explain

@@ -172,7 +172,7 @@ fn source(
         .as_deref()
         .map(split_commas)
         .unwrap_or_default();
-    let returned: Result<_, _> = returned.into_iter().map(FilePath::try_from).collect();
+    let returned: Result<_, _> = returned.into_iter().map(FilePath::of_run_request).collect();
     Ok(ExecutionRequestBody {
         return_files: returned.map_err(|why| Problem::invalid("return_files", why.to_string()))?,
         code: code.into_owned(),

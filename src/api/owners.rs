@@ -97,7 +97,7 @@ pub async fn me(
                 .packages
                 .preloaded_entries()
                 .into_iter()
-                .chain(python.packages.on_demand_entries())
+                .chain(python.offered_packages().on_demand_entries())
                 .collect(),
         }),
     }))

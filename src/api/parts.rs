@@ -79,7 +79,7 @@ impl MultipartForm {
                 let wrong = |why| Problem::invalid("files", format!("{path:?}: {why}"));
                 files
                     .insert(
-                        path.clone().try_into().map_err(wrong)?,
+                        FilePath::of_run_request(path.clone()).map_err(wrong)?,
                         Vec::from(bytes).into(),
                     )
                     .map_err(|error| {

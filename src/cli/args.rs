@@ -148,7 +148,7 @@ pub struct ExecArgs {
     )]
     pub source: Option<String>,
     /// With --test, more test files or directories
-    #[arg(value_name = "FILE", requires = "test")]
+    #[arg(value_name = "FILE")]
     pub more_files: Vec<String>,
     /// Run the code on the server at this URL instead of locally [default with --session, --heap or --template:
     /// http://127.0.0.1:8080]

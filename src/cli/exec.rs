@@ -76,6 +76,12 @@ pub async fn exec(args: ExecArgs) -> anyhow::Result<Exit> {
 fn collect_project(args: &ExecArgs) -> anyhow::Result<Project> {
     match &args.source {
         Some(argument) if !args.tests.test => {
+            if let Some(extra) = args.more_files.first() {
+                bail!(
+                    "unexpected argument {extra:?}: exec passes no arguments to the code. Pass data with --input, quote \
+                     code that contains spaces, or add --test to run several test files"
+                );
+            }
             let source = Source::read(argument, args.language)?;
             Ok(Project::collect(argument, source)?)
         }

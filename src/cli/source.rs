@@ -62,7 +62,8 @@ impl Source {
     /// code.
     pub fn read(argument: &str, language: LanguageArg) -> Result<Self, Error> {
         let path = Path::new(argument);
-        let is_python = path.extension().is_some_and(|extension| extension == "py");
+        let is_python =
+            has_extension(path, "py") || has_extension(path, "pyw") || is_notebook(path);
         let by_name = language_of(path).or(is_python.then_some(LanguageArg::Python));
         if argument == "-" || path.is_file() {
             let language = match language {
@@ -129,6 +130,16 @@ pub fn language_of(path: &Path) -> Option<LanguageArg> {
         "ts" | "mts" | "cts" | "tsx" | "jsx" => Some(LanguageArg::TypeScript),
         _ => None,
     }
+}
+
+/// Whether the file is named like a Jupyter notebook.
+pub fn is_notebook(path: &Path) -> bool {
+    has_extension(path, "ipynb")
+}
+
+fn has_extension(path: &Path, wanted: &str) -> bool {
+    path.extension()
+        .is_some_and(|extension| extension.eq_ignore_ascii_case(wanted))
 }
 
 /// Whether a file's extension allows JSX.

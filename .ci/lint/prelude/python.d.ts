@@ -19,7 +19,10 @@ declare namespace Prelude {
     pythonLocation: () => [stack: string, line: number] | undefined;
     /** Names and texts, alternating. */
     pythonVariables: () => string[];
-    runPython: (source: string, inputJson: string | undefined, resultBytesMax: number, memoryBytes: number) => Promise<unknown[]>;
+    runPython: (
+      source: string, inputJson: string | undefined, resultBytesMax: number, memoryBytes: number, isLastRun: boolean,
+    ) => Promise<unknown[]>;
+    setLastPythonRun: (isLastRun: boolean) => void;
   }
 
   interface PythonGlue {
@@ -30,9 +33,9 @@ declare namespace Prelude {
     cancel?: () => void;
     location: () => { stack: string; line: number } | undefined;
     /** Sets the current run aside, and returns a function that restores it. */
-    pause: () => () => void;
+    pause: () => (isLastRun: boolean) => void;
     revision?: number;
-    run: (source: string, options: { inputJson: string | undefined; resultBytesMax: number }) => Promise<PythonReply>;
+    run: (source: string, options: { inputJson: string | undefined; resultBytesMax: number; isLastRun: boolean }) => Promise<PythonReply>;
     variables: () => { name: string; text: string }[];
   }
 

@@ -110,7 +110,7 @@ impl Provider {
                 Ok(json!(supply.distribution))
             }
             Request::List { pyodide } => {
-                let packages = &self.sources.config.packages;
+                let packages = self.sources.config.offered_packages();
                 let listed: Vec<_> = packages
                     .preloaded
                     .iter()

@@ -48,6 +48,13 @@ impl PythonSetup {
     pub fn new(runs: &Runs, net: &NetConfig, egress: &Egress) -> Option<Self> {
         let config = runs.config().python.clone()?;
         let packages = config.packages.preloaded_entries();
+        if !config.unavailable.is_empty() {
+            tracing::warn!(
+                packages = config.unavailable.join(", "),
+                "these default Python packages are not offered, because `runtime` lacks their wheels or those of their \
+                 dependencies; add the wheels, or set `index` and `wheels-url` in [python]"
+            );
+        }
         let downloader = Downloader::new(&config.downloads, net, egress);
         let sources = Arc::new(Sources::new(
             config,

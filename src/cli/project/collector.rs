@@ -16,6 +16,11 @@ const FILES_MAX: usize = 50_000;
 pub enum Error {
     #[error("can't read {}: {source}", path.display())]
     Read { path: PathBuf, source: io::Error },
+    #[error("{} is not a Jupyter notebook of format 4: {source}", path.display())]
+    Notebook {
+        path: PathBuf,
+        source: serde_json::Error,
+    },
     #[error(
         "adding {} takes the imports over the limit of {FILES_MAX} files or {} MiB: import large packages as \
          \"npm:NAME\" and pass --allow-packages",

@@ -5,6 +5,7 @@
 
 mod collector;
 mod installed;
+mod notebook;
 mod python;
 pub mod python_syntax;
 mod scan;
@@ -22,7 +23,7 @@ use self::collector::{Error, FileCollector, unreadable};
 pub use self::scan::is_unfinished;
 use self::walker::ImportWalker;
 use super::args::LanguageArg;
-use super::source::{Source, has_jsx, language_of};
+use super::source::{Source, has_jsx, is_notebook, language_of};
 
 const URL_PATH_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'/')
@@ -95,7 +96,9 @@ impl Project {
         let path = Path::new(argument);
         let mut gathered = FileCollector::default();
         let mut is_module = false;
-        if path.is_file() && source.language == LanguageArg::Python {
+        if path.is_file() && source.language == LanguageArg::Python && is_notebook(path) {
+            source.code = notebook::gather(path, &source.code, &mut gathered)?;
+        } else if path.is_file() && source.language == LanguageArg::Python {
             python::gather(path, &source.code, &mut gathered)?;
         } else if path.is_file() && source.language != LanguageArg::Bash {
             let file = path.canonicalize().map_err(unreadable(path))?;

@@ -50,7 +50,7 @@ class Notebook(HabitTest):
             ("%run a.py {x}\n!python a.py $y\nlines = !python3 a.py 'a b' 2>&1 | tail -1\nz, lines", ["2", ["a b"]], "^2\n3\n$"),
             ("!mkdir -p d && cat a.py | head -n 1 > d/b\n!ls -l d; cat d/b", None, "^-rw.* 13 b\n# It's here.\n$"),
             ("%%capture kept\nprint(1)", None, "^$"),
-            ("%env A=b\n%cd /tmp\nhere = %pwd\nvalue = %env A\nhere, value, kept.stdout", ["/tmp", "b", "1\n"], "^$"),
+            ("%env A=b\n%cd /tmp\nhere = %pwd\nvalue = %env A\nhere, value, kept.stdout", ["/tmp", "b", "1\n"], "^env: A=b\n/tmp\n$"),
             ("('''\n%time\n''', 7\n%x)", ["\n%time\n", 1], "^$"),
             ("from IPython.display import Markdown, display\ndisplay(Markdown('# a'))", None, "^# a\n$"),
         ]:

@@ -104,6 +104,9 @@ impl<'s> Evaluator<'_, 's, '_> {
         self.script_name = paused.script_name;
         self.cleanup = paused.cleanup;
         self.is_top_level_async = paused.is_top_level_async;
+        if paused.is_python {
+            Prelude::set_last_python_run(self.scope, self.is_last_run);
+        }
         Prelude::notify_program(self.scope, ProgramEvent::Resumes);
         // The node sends call frames only to a worker that has sent one. No call has id 0, so this closes nothing.
         channel::send(from_worker::Frame::Close(Close::default()));

@@ -16,7 +16,7 @@ impl<'s> Evaluator<'_, 's, '_> {
             // SAFETY: these flags only affect WebAssembly modules, and there are none yet.
             unsafe { flag_patches::NO_FEEDBACK.apply() };
         }
-        let Some(promise) = Prelude::start_python(self.scope, source, run) else {
+        let Some(promise) = Prelude::start_python(self.scope, source, run, self.is_last_run) else {
             let message = "the run could not start within its stack and memory limits";
             exit_fatally(FatalKind::Interpreter, message.to_owned());
         };

@@ -3,7 +3,7 @@
 use super::{Prelude, host};
 
 impl Prelude {
-    /// The hint for an error that a package has caused, or an empty string.
+    /// The hint for an error that a package or a mistyped file name has caused, or an empty string.
     pub fn package_hint<'s>(
         scope: &mut v8::PinScope<'s, '_>,
         thrown: v8::Local<'s, v8::Value>,

@@ -20,6 +20,7 @@ impl Prelude {
         scope: &mut v8::PinScope<'s, '_>,
         source: &str,
         run: &Run,
+        is_last_run: bool,
     ) -> Option<v8::Local<'s, v8::Promise>> {
         let limits = run.limits.as_ref()?;
         let input = match &run.input_json {
@@ -31,9 +32,16 @@ impl Prelude {
             input,
             v8::Number::new(scope, limits.result_bytes as f64).into(),
             v8::Number::new(scope, limits.memory_bytes as f64).into(),
+            v8::Boolean::new(scope, is_last_run).into(),
         ];
         let promise = host::call_internal_caught(scope, "runPython", &arguments)?;
         promise.try_into().ok()
+    }
+
+    /// Says whether the heap is discarded after the program that is about to resume. A fork into a session keeps it.
+    pub fn set_last_python_run(scope: &mut v8::PinScope<'_, '_>, is_last_run: bool) {
+        let is_last_run = v8::Boolean::new(scope, is_last_run).into();
+        host::call_internal_caught(scope, "setLastPythonRun", &[is_last_run]);
     }
 
     /// Stores the result of a Python run in `done`.

@@ -1,6 +1,6 @@
 //! The description of `run_python`, and Python's form of an error.
 
-use common::config::{LimitOverrides, RunConfig};
+use common::config::{LimitOverrides, PythonConfig, RunConfig};
 use runs::run::python_defaults;
 
 use super::TcpAccess;
@@ -77,10 +77,11 @@ fn databases(features: Features<'_>) -> String {
 }
 
 fn introduction(config: &RunConfig, may_have_sockets: bool) -> String {
-    let packages = config.python.iter().flat_map(|python| {
-        let preloaded = python.packages.preloaded.iter();
+    let offered = config.python.as_ref().map(PythonConfig::offered_packages);
+    let packages = offered.iter().flat_map(|packages| {
+        let preloaded = packages.preloaded.iter();
         let names = preloaded.map(|package| package.name.clone());
-        let entries = names.chain(python.packages.on_demand_entries());
+        let entries = names.chain(packages.on_demand_entries());
         entries.map(|entry| {
             if entry == "*" {
                 "any pure-Python package".to_owned()

@@ -25,6 +25,7 @@ mod packages;
 mod placement;
 mod project_access;
 mod python;
+mod python_availability;
 mod python_packages;
 mod python_requirement;
 mod range;

@@ -9,6 +9,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, MapAccess, Unexpected, Visitor};
 use url::Url;
 
+use super::python_availability::LocalPackages;
 use super::python_packages::PACKAGES_MAX;
 use super::{Error, PackagesConfig, PythonPackages, Settings};
 
@@ -43,6 +44,8 @@ pub struct PythonSetting(PythonTable);
 pub struct PythonConfig {
     /// The packages that code may import.
     pub packages: PythonPackages,
+    /// The packages of `packages.on_demand` that no source had at startup.
+    pub unavailable: Vec<&'static str>,
     /// The directory that replaces the download.
     pub runtime: Option<PathBuf>,
     /// Where the wheels of Pyodide's lock file are. The path ends with a slash.
@@ -99,13 +102,37 @@ impl PythonConfig {
                 .transpose()
         };
         let cdn = format!("https://cdn.jsdelivr.net/pyodide/v{PYODIDE_VERSION}/full/");
+        let wheels_url = source("wheels-url", table.wheels_url.as_deref(), &cdn)?;
+        let index = source("index", table.index.as_deref(), DEFAULT_INDEX)?;
+        // Only a request could tell what an index has.
+        let only_source = table.runtime.as_deref().filter(|_| index.is_none());
+        let local = only_source.and_then(|path| LocalPackages::read(path, wheels_url.is_some()));
+        let unavailable = packages
+            .on_demand
+            .iter()
+            .map(|(name, _)| *name)
+            .filter(|name| local.as_ref().is_some_and(|local| !local.can_supply(name)))
+            .collect();
         Ok(Some(Self {
             packages,
-            wheels_url: source("wheels-url", table.wheels_url.as_deref(), &cdn)?,
-            index: source("index", table.index.as_deref(), DEFAULT_INDEX)?,
+            unavailable,
+            wheels_url,
+            index,
             runtime: table.runtime,
             downloads,
         }))
+    }
+
+    /// The part of `packages` that the sources can supply, which is what callers are told.
+    pub fn offered_packages(&self) -> PythonPackages {
+        let mut offered = self.packages.clone();
+        offered
+            .on_demand
+            .retain(|(name, _)| !self.unavailable.contains(name));
+        if self.index.is_none() {
+            offered.prefixes.clear();
+        }
+        offered
     }
 }
 

@@ -3,6 +3,7 @@
 import { Buffer } from "node:buffer";
 import { pbkdf2Sync, scryptSync } from "node:crypto";
 import process from "node:process";
+import { applyAes } from "./ciphers.js";
 import { runCommand, setAlarm } from "./commands.js";
 import { trackDatabases } from "./databases.js";
 import { fileActivity, fileVersion, mountSessionFiles } from "./files.js";
@@ -64,6 +65,7 @@ export function installBridge(pyodide, host) {
     file_version: fileVersion,
     file_generation: () => fileActivity.generation,
     derive_key: deriveKey,
+    apply_aes: applyAes,
     set_alarm: (/** @type {number | undefined} */ delayMs) => setAlarm(pyodide, delayMs),
     /** @param {string} requestJson @param {Uint8Array} input */
     run_command(requestJson, input) {

@@ -34,6 +34,8 @@ export interface Host extends Bridge.Host {
 export interface RunOptions {
   inputJson?: string;
   resultBytesMax: number;
+  /** Whether the heap is discarded after this run. Engines up to 0.6.0 omit this. */
+  isLastRun?: boolean;
 }
 
 export interface RunError {
@@ -64,7 +66,7 @@ export interface Interpreter {
   revision: number;
   run(source: string, options: RunOptions): Promise<Reply>;
   /** Sets a durable program aside, so that other runs can use the heap. Returns the function that resumes it. */
-  pause(): () => void;
+  pause(): (isLastRun?: boolean) => void;
   /** Says that the task is cancelled, before its operations are rejected. Engines up to 0.6.0 do not call this. */
   cancel(): void;
   variables(): { name: string; text: string }[];

@@ -10,6 +10,7 @@ import { createMemoryCleaner } from "./free_memory.js";
 import { requireJournalFiles } from "./journals.js";
 import { loadRuntime, suspendable } from "./loader.js";
 import { FrameReader } from "./location.js";
+import { trackOpenFiles } from "./open_files.js";
 import { OverflowDetector } from "./overflows.js";
 import { createInstaller, resolvePackages } from "./packages.js";
 import { Reseeder } from "./randomness.js";
@@ -56,12 +57,14 @@ export async function start(host) {
   );
   const overflows = new OverflowDetector(module);
   const clearFreeMemory = createMemoryCleaner(module);
+  const openFiles = trackOpenFiles(module);
   const bridge = installBridge(pyodide, host);
   pyodide.registerJsModule("_mcp_v8_core", {
     list_packages: () => stringify(host.listPackages()),
     list_on_demand: () => stringify(host.listOnDemand?.() ?? { packages: [], prefixes: [] }),
     resolve_packages: (/** @type {string} */ request) => stringify(resolvePackages(host, parse(request))),
     install_package: createInstaller(pyodide, host),
+    list_writable_files: openFiles.list,
     schedule: scheduler.schedule,
     when_idle: scheduler.whenIdle,
     locate: () => void frames.location(undefined),
@@ -77,23 +80,36 @@ export async function start(host) {
   const entry = pyodide.pyimport("_mcp_v8.entry");
   await suspendable(pyodide, entry.install)();
   const execute = suspendable(pyodide, entry.run);
+  const settleFiles = suspendable(pyodide, entry.settle_files);
   const runCallback = suspendable(pyodide, entry.run_callback);
   const reseed = entry.reseed.copy();
   const frames = new FrameReader(module, entry.SOURCES_ADDRESS, () => parse(entry.awaiting_frames()));
 
   /** The run in progress. `thread` is the thread state of its top-level code. @type {{ thread: number } | undefined} */
   let current;
+  /** Whether an earlier run has left a file object open, to which this run may have written. */
+  let hasBufferedFiles = false;
+
+  /** @param {Reply} reply @param {boolean} hasNewFiles */
+  async function flushFiles(reply, hasNewFiles) {
+    const { isBuffered, warnings } = parse(/** @type {string} */ (await settleFiles(hasNewFiles)));
+    hasBufferedFiles = isBuffered;
+    return warnings.length === 0 ? reply : { ...reply, warnings: [...(reply.warnings ?? []), ...warnings] };
+  }
 
   return {
     revision: REVISION,
-    async run(source, { inputJson, resultBytesMax }) {
+    async run(source, { inputJson, resultBytesMax, isLastRun = false }) {
       const run = { thread: module._PyThreadState_Get() };
       current = run;
       reseeder.startRun();
       scheduler.startRun();
       bridge.beforeRun();
       try {
-        return warnOfPrivateFile(decodeReply(await execute(source, inputJson, resultBytesMax)));
+        const reply = decodeReply(await execute(source, inputJson, resultBytesMax, isLastRun));
+        if (current !== run) return reply;
+        const hasNewFiles = openFiles.hasNew();
+        return warnOfPrivateFile(hasNewFiles || hasBufferedFiles ? await flushFiles(reply, hasNewFiles) : reply);
       } catch (error) {
         // The glue itself has raised, for example because memory is exhausted or the code has replaced a built-in.
         const { type = "RuntimeError", message: stack } = /** @type {Error & { type?: string }} */ (error);
@@ -118,11 +134,11 @@ export async function start(host) {
       bridge.afterRun();
       reseeder.endRun();
       clearFreeMemory();
-      return () => {
+      return (isLastRun = false) => {
         current = run;
         reseeder.startRun();
         bridge.beforeRun();
-        entry.resume();
+        entry.resume(isLastRun);
       };
     },
     cancel: () => entry.cancel(),

@@ -83,6 +83,14 @@ pub enum Error {
         /// The limit.
         bytes_max: u64,
     },
+    /// A path of the request is in `/mnt/data`, which does not lead to the workspace in this run.
+    #[error(
+        "`{field}` has a path in /mnt/data, which leads to the workspace only in Python, and only if it is not a mount"
+    )]
+    DataDirectory {
+        /// The request's field.
+        field: &'static str,
+    },
     /// A requested limit exceeds the server's maximum.
     #[error("{limit} is {given}, over the maximum of {max} that this server allows")]
     LimitTooLarge {
@@ -248,6 +256,7 @@ impl CallerError for Error {
             | Self::LimitTooSmall { .. }
             | Self::AllowNet(_)
             | Self::ClientTools(_)
+            | Self::DataDirectory { .. }
             | Self::JournalNotStored { .. } => ErrorCode::InvalidRequest,
             Self::CodeTooLarge { .. } => ErrorCode::CodeTooLarge,
             Self::LimitTooLarge { .. } => ErrorCode::LimitTooLarge,
@@ -303,6 +312,7 @@ impl CallerError for Error {
                 Some("idempotency_key")
             }
             Self::CodeTooLarge { .. } => Some("code"),
+            Self::DataDirectory { field } => Some(field),
             Self::ClientTools(_) => Some("tools"),
             Self::AllowNet(_) => Some("allow_net"),
             Self::JournalNotStored { .. } => Some("replies_of"),
@@ -342,6 +352,7 @@ impl CallerError for Error {
             Self::LimitTooSmall { .. } => {
                 "request a higher value, or omit the field to use the default"
             }
+            Self::DataDirectory { .. } => "use a path in /workspace",
             Self::AllowNet(_) => {
                 "list hosts in the format of `--allow-net`, such as [\"api.example.com\"], or pass [] to allow none"
             }

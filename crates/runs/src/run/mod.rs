@@ -26,6 +26,7 @@ mod client;
 mod commands;
 mod connections;
 mod context;
+mod data_link;
 mod drive;
 mod erase;
 mod error;

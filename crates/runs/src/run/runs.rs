@@ -260,6 +260,7 @@ impl Runs {
             });
         }
         self.check_client_tools(request)?;
+        super::data_link::check_request(self, request)?;
         let uses_tmp = request.files.as_ref().is_some_and(|files| files.uses_tmp());
         if uses_tmp || request.script.is_some() {
             self.inner

@@ -37,6 +37,7 @@ pub(crate) use mounts::{EntryMetadata, MountedFiles, OmittedEntries};
 pub use package_source::PythonSource;
 pub(crate) use package_source::{PackageSource, RunPackages};
 pub use packer::Packer;
+pub(crate) use path::DATA_DIRECTORY;
 pub use path::{FilePath, MalformedPath};
 pub use refusal::Refusal;
 pub use run_files::{RunFileRequest, Workspace};

@@ -1,5 +1,6 @@
 //! Validated paths inside a session's workspace or its `/tmp`.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
@@ -7,14 +8,19 @@ use std::str::FromStr;
 const BYTES_MAX: usize = 4095 - "/workspace/".len();
 const NAME_BYTES_MAX: usize = 255;
 
+/// In Python, this is a link to the workspace unless it is a mount.
+pub(crate) const DATA_DIRECTORY: &str = "/mnt/data";
 const TMP: &str = "/tmp";
 /// Workers of all engines resolve paths against `/workspace`, so this is the serialized form of `/tmp`.
 const RELATIVE_TMP: &str = "../tmp";
 
 /// A path relative to the workspace root, or an absolute path in `/tmp`. `parse` accepts only the former.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize)]
-#[serde(try_from = "String")]
-pub struct FilePath(String);
+#[derive(Clone)]
+pub struct FilePath {
+    text: String,
+    /// Only the check of a request reads this. It is neither compared nor serialized.
+    was_in_data_directory: bool,
+}
 
 /// The text is not a valid workspace path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,9 +36,34 @@ pub enum MalformedPath {
 }
 
 impl FilePath {
+    fn new(text: String) -> Self {
+        Self {
+            text,
+            was_in_data_directory: false,
+        }
+    }
+
+    /// Parses a path in `files` or `return_files`, where `/mnt/data` can also stand for the workspace.
+    ///
+    /// # Errors
+    /// Fails if the path is in another directory, has an invalid component, or is too long.
+    pub fn of_run_request(text: String) -> Result<Self, MalformedPath> {
+        match text.strip_prefix(DATA_DIRECTORY) {
+            Some(rest) if rest.is_empty() || rest.starts_with('/') => Ok(Self {
+                was_in_data_directory: true,
+                ..Self::workspace().join(rest.trim_start_matches('/'))?
+            }),
+            _ => Self::try_from(text),
+        }
+    }
+
+    pub(crate) fn was_in_data_directory(&self) -> bool {
+        self.was_in_data_directory
+    }
+
     /// The workspace root.
     pub fn workspace() -> Self {
-        Self(String::new())
+        Self::new(String::new())
     }
 
     /// Parses a relative path, or an absolute one in `/workspace` or `/tmp`.
@@ -49,13 +80,13 @@ impl FilePath {
 
     /// Whether the path is `/tmp` or below it.
     pub(crate) fn is_in_tmp(&self) -> bool {
-        self.0.starts_with('/')
+        self.text.starts_with('/')
     }
 
     /// The path as code and commands see it.
     pub fn absolute(&self) -> String {
         if self.is_in_tmp() {
-            self.0.clone()
+            self.text.clone()
         } else {
             format!("/workspace/{self}")
         }
@@ -69,33 +100,53 @@ impl FilePath {
         if path.starts_with('/') {
             return Err(MalformedPath::Names);
         }
-        let names = self.0.split('/').chain(path.split('/'));
+        let names = self.text.split('/').chain(path.split('/'));
         let names: Vec<_> = names.filter(|name| !matches!(*name, "" | ".")).collect();
         if names.is_empty() {
             return Ok(Self::workspace());
         }
         let mut joined: Self = names.join("/").parse()?;
         if self.is_in_tmp() {
-            joined.0.insert(0, '/');
+            joined.text.insert(0, '/');
         }
         Ok(joined)
     }
 
     /// The path relative to the workspace root, or the absolute path in `/tmp`.
     pub fn as_str(&self) -> &str {
-        &self.0
+        &self.text
+    }
+}
+
+impl PartialEq for FilePath {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for FilePath {}
+
+impl PartialOrd for FilePath {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for FilePath {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.text.cmp(&other.text)
     }
 }
 
 impl fmt::Display for FilePath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.text)
     }
 }
 
 impl fmt::Debug for FilePath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&self.0, f)
+        fmt::Debug::fmt(&self.text, f)
     }
 }
 
@@ -108,18 +159,24 @@ impl TryFrom<String> for FilePath {
             if let Some(rest) = text.strip_prefix(prefix)
                 && (rest.is_empty() || rest.starts_with('/'))
             {
-                return Self(root.to_owned()).join(rest.trim_start_matches('/'));
+                return Self::new(root.to_owned()).join(rest.trim_start_matches('/'));
             }
         }
         Self::workspace().join(&text)
     }
 }
 
+impl<'de> serde::Deserialize<'de> for FilePath {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::of_run_request(String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+    }
+}
+
 impl serde::Serialize for FilePath {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self.0.strip_prefix(TMP) {
+        match self.text.strip_prefix(TMP) {
             Some(rest) => serializer.serialize_str(&format!("{RELATIVE_TMP}{rest}")),
-            None => serializer.serialize_str(&self.0),
+            None => serializer.serialize_str(&self.text),
         }
     }
 }
@@ -135,7 +192,7 @@ impl FromStr for FilePath {
         }
         let is_name = |name: &str| !matches!(name, "" | "." | "..") && !name.contains('\0');
         match path.split('/').all(is_name) {
-            true => Ok(Self(path.to_owned())),
+            true => Ok(Self::new(path.to_owned())),
             false => Err(MalformedPath::Names),
         }
     }

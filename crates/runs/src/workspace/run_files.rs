@@ -64,6 +64,15 @@ impl RunFileRequest {
             .any(FilePath::is_in_tmp)
     }
 
+    /// The name of a field that has a path which was given as one in `/mnt/data`.
+    pub(crate) fn field_with_data_directory(&self) -> Option<&'static str> {
+        if self.inline.keys().any(FilePath::was_in_data_directory) {
+            return Some("files");
+        }
+        let is_returned = self.returned.iter().any(FilePath::was_in_data_directory);
+        is_returned.then_some("return_files")
+    }
+
     pub(super) fn has_changes(&self) -> bool {
         !self.inline.is_empty() || !self.uploaded.changes.is_empty()
     }

@@ -12,6 +12,7 @@ from . import (
     session_imports,
     socket_polling,
     system_calls,
+    test_runners,
     timers,
     tools,
     unsupported,
@@ -45,6 +46,7 @@ LIBRARY_PATCHES = {
     "pandas.io.formats.style": ("libraries", "patch_styler"),
     "plotly.io": ("libraries", "patch_plotly"),
     "pyarrow": ("libraries", "connect_pyarrow"),
+    "pypdf._crypt_providers._fallback": ("pdf_encryption", "patch_pypdf"),
     "random": ("libraries", "patch_random"),
     "socket": ("sockets", "patch_socket"),
     "sqlalchemy.dialects": ("sql_engines", "patch_dialects"),
@@ -68,6 +70,7 @@ def install() -> None:
         signal=waits.signal,
     )
     session_imports.install()
+    test_runners.install()
     timers.install()
     waits.install()
     loop_control.install()

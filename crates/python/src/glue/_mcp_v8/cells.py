@@ -4,6 +4,7 @@ import ast
 import inspect
 import linecache
 import re
+import sys
 from io import StringIO
 from types import CodeType, FunctionType
 from typing import Any
@@ -11,6 +12,7 @@ from typing import Any
 PREFIX = "<cell-"
 
 _PARSE_FLAGS = ast.PyCF_ONLY_AST | ast.PyCF_ALLOW_TOP_LEVEL_AWAIT
+_BARE_MAGICS = ("cat", "cd", "ls", "mkdir", "pwd", "who", "whos")
 _original_getfile = inspect.getfile
 _original_updatecache = linecache.updatecache
 
@@ -50,6 +52,8 @@ def compile_cell(source: str) -> tuple[CodeType | None, CodeType | None]:
 
 
 def compile_lines(lines: list[str], name: str) -> tuple[CodeType | None, CodeType | None]:
+    if len(lines) == 1 and lines[0].startswith(_BARE_MAGICS) and _lacks_percent_sign(lines[0]):
+        lines = [f"%{lines[0]}"]
     tree = parse("".join(lines), name)
     body = tree.body
     last = body.pop() if body and type(body[-1]) is ast.Expr and not _has_semicolon(body[-1], lines) else None
@@ -73,16 +77,21 @@ async def evaluate_async(statements: CodeType | None, expression: CodeType | Non
 
 def parse(source: str, name: str) -> Any:
     """Magic commands are found through their syntax errors, so that valid Python is never changed."""
-    while True:
-        try:
-            return compile(source, name, "exec", _PARSE_FLAGS)
-        except SyntaxError as error:
-            from .magics import translate
+    try:
+        return compile(source, name, "exec", _PARSE_FLAGS)
+    except SyntaxError:
+        from .magic_syntax import translate
 
-            translated = translate(StringIO(source, newline=None).readlines(), error.lineno or 0)
-            if translated is None:
-                raise
-            source = translated
+        translated = translate(StringIO(source, newline=None).readlines())
+        if translated is None:
+            raise
+    return compile(translated, name, "exec", _PARSE_FLAGS)
+
+
+def _lacks_percent_sign(line: str) -> bool:
+    """IPython takes a cell of one line for a magic command if no variable has that name."""
+    match = re.match(r"(\w+)(\s*$|\s+[^\s=,(])", line)
+    return match is not None and match[1] in _BARE_MAGICS and match[1] not in vars(sys.modules["__main__"])
 
 
 def _has_semicolon(statement: Any, lines: list[str]) -> bool:

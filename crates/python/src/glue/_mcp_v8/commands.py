@@ -6,6 +6,7 @@ import json
 import math
 import os
 import posix
+import re
 import subprocess
 import sys
 from collections.abc import Mapping
@@ -15,6 +16,7 @@ from typing import Any, NamedTuple
 import _mcp_v8_bridge
 from pyodide.ffi import to_js
 
+from . import runs
 from .operations import Failure
 
 EXECUTABLE = "/lib/bin/python"
@@ -24,6 +26,11 @@ SHELLS = ("/bin/sh", "/bin/bash", "sh", "bash")
 DISABLED = "this server does not run commands; its operator can enable them with --allow-commands"
 # They have no effect on a program that runs to completion in its own sandbox.
 IGNORED_OPTIONS = {"bufsize", "close_fds", "pipesize", "process_group", "restore_signals", "start_new_session"}
+# Python's home directories lead to the workspace, but a command has a home directory of its own.
+HOME_PATH = r"/home/(user|pyodide|sandbox)\b|\$\{?HOME\b|(^|[\s=>])~(/|\s*($|[;&|]))"
+HOME_WARNING = (
+    "In Python, `~` and /home/user lead to /workspace, but in a shell command they are another directory. Use /workspace in both."
+)
 
 # Values such as PATH and HOME describe the interpreter's private file system, and would break a real program.
 _interpreter_environment: dict[str, str] = {}
@@ -160,6 +167,8 @@ def _run_in_sandbox(words: list[str], command: Command) -> Outcome | None:
     result = _mcp_v8_bridge.run_command(json.dumps(request), to_js(command.input))
     failure = None if result.failure is None else Failure.parse(result.failure)
     if failure is None or failure.code == "ETIMEDOUT":
+        if any(re.search(HOME_PATH, word) for word in words):
+            runs.current.warn_once(HOME_WARNING)
         return Outcome(None if failure else result.status, result.stdout.to_bytes(), result.stderr.to_bytes())
     if failure.code == "ERR_FEATURE_UNAVAILABLE_ON_PLATFORM":
         return None

@@ -8,7 +8,23 @@ from contextvars import Context
 from types import CoroutineType, SimpleNamespace
 from typing import Any, TextIO
 
-from . import bridge, cells, event_loop, figures, hooks, integers, packages, randomness, runs, session_imports, texts, tracebacks, values
+from . import (
+    bridge,
+    cells,
+    event_loop,
+    exits,
+    figures,
+    hooks,
+    integers,
+    open_files,
+    packages,
+    randomness,
+    runs,
+    session_imports,
+    texts,
+    tracebacks,
+    values,
+)
 from .cancellation import advance_cancellation, cancel
 from .event_loop import awaiting_frames, run_callback
 from .randomness import reseed
@@ -24,6 +40,7 @@ __all__ = [
     "resume",
     "run",
     "run_callback",
+    "settle_files",
     "variables",
 ]
 
@@ -47,7 +64,7 @@ def install() -> None:
     _namespace.pop("_pyodide_core", None)
     _namespace["input"] = None
     _builtins.update(display=display, exit=sys.exit, quit=sys.exit)
-    for module in hooks, cells, event_loop, packages, randomness, integers, figures, texts, bridge:
+    for module in hooks, cells, event_loop, packages, randomness, integers, figures, texts, exits, bridge:
         module.install()
 
 
@@ -59,7 +76,7 @@ def display(*objects: object, raw: bool = False, display_id: object = None, **_o
     return SimpleNamespace(display=display, update=display) if display_id else None
 
 
-def run(source: str, input_json: str | None, result_bytes_max: int) -> str | None:
+def run(source: str, input_json: str | None, result_bytes_max: int, is_last_run: bool = False) -> str | None:
     """Returns a `Reply` of host.d.ts as JSON, or None if there is nothing to report."""
     if runs.current.is_active:
         # The worker has ended the previous run while it was suspended.
@@ -69,6 +86,9 @@ def run(source: str, input_json: str | None, result_bytes_max: int) -> str | Non
         _set_aside(runs.current)
     state = runs.current = runs.Run(result_bytes_max, _context)
     state.is_active = True
+    state.is_last = is_last_run
+    state.resource_counts = exits.count_resources()
+    state.variable_count = len(_namespace)
     cell = cells.next_name
     try:
         try:
@@ -87,12 +107,28 @@ def run(source: str, input_json: str | None, result_bytes_max: int) -> str | Non
             reply |= figures.take()
         figures.discard()
     finally:
+        value = None
+        # Every run makes these checks, because a fork would pay for code that its template has not executed.
+        may_need_exit = exits.count_resources() != state.resource_counts or "__del__" in source or state.has_exit_handlers
+        if may_need_exit and state.is_last:
+            _context.run(exits.end_if_needed, state, source)
         state.is_active = False
         _remove_input(state)
         _flush_output()
     if state.warnings:
         reply = (reply or {"text": "None"}) | {"warnings": state.warnings}
     return None if reply is None else _encode(reply)
+
+
+def settle_files(has_new_files: bool) -> str:
+    """Follows a run that has left files open for writing. Returns the further warnings, and whether buffers remain."""
+    state = runs.current
+    state.warnings = []
+    if state.is_last and has_new_files:
+        _context.run(exits.end, state)
+    is_buffered = open_files.flush_all(has_new_files=has_new_files)
+    _flush_output()
+    return _encode({"isBuffered": is_buffered, "warnings": state.warnings})
 
 
 def pause() -> None:
@@ -105,13 +141,14 @@ def pause() -> None:
     _flush_output()
 
 
-def resume() -> None:
+def resume(is_last_run: bool) -> None:
     global _paused, _context
     assert _paused is not None
     state, data, open_figures = _paused
     _paused = None
     runs.current = state
     state.is_active = True
+    state.is_last &= is_last_run
     _context = state.context
     figures.attach_open(open_figures)
     if data is not None:

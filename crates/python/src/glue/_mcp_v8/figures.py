@@ -12,12 +12,17 @@ from types import SimpleNamespace
 from typing import Any
 
 from . import hooks, runs
+from .callers import is_user_code
 
 IMAGES_MAX = 8
 # Limits the values of each container, and those after which no further container is opened.
 NESTED_VALUES_MAX = 100_000
 SIDE_PIXELS_MAX = 8000
 SIDE_PIXELS_MIN = 200
+EMPTY_FIGURE_WARNING = (
+    "`savefig` saved an empty figure. As in Jupyter, `plt.show()` and the end of a run close the figures, so save before that, "
+    "or keep the figure in a variable and call its `savefig`."
+)
 
 _SCALAR_TYPES = frozenset({type(None), bool, int, float, str})
 _PLAIN_TYPES = _SCALAR_TYPES | {list, tuple, dict}
@@ -27,11 +32,14 @@ _IMAGE_ENDINGS = (b"IEND\xaeB`\x82", b"\xff\xd9", b"\0;")
 
 # pyplot's registry of figure managers, once it is imported.
 _open_figures: dict[int, Any] = {}
+# Whether `plt.show()` closes the figures, as it does with Jupyter's backend but not with "Agg".
+is_inline = True
 
 
 def install() -> None:
+    hooks.after_import("matplotlib", lambda module: _observe_backend(module, "use"))
     hooks.after_import("matplotlib.pyplot", _adapt_pyplot)
-    hooks.after_import("matplotlib.figure", lambda module: setattr(module.Figure, "show", _show_method))
+    hooks.after_import("matplotlib.figure", _adapt_figure)
     hooks.after_import("PIL.Image", lambda module: setattr(module.Image, "show", _show_method))
 
 
@@ -65,6 +73,7 @@ def show_remaining(result: object) -> None:
         # The code has rendered its figure itself.
         _close_figures()
     _show_open_figures()
+    _close_figures()
     if id(figure) not in open_ids:
         show(result)
     # One more than fits gives the warning.
@@ -95,7 +104,7 @@ def _fit(images: list[bytes], bytes_max: int) -> list[bytes]:
     share = bytes_max // len(images)
     try:
         return [image if len(image) <= share else _shrink(_stack([image]), share) for image in images]
-    except (ImportError, OSError):
+    except ImportError, OSError:
         return []
 
 
@@ -152,7 +161,54 @@ def _adapt_pyplot(pyplot: Any) -> None:
     global _open_figures
     _open_figures = sys.modules["matplotlib._pylab_helpers"].Gcf.figs
     # A custom backend would not do, because scripts often select "Agg" themselves.
-    pyplot.show = wraps(pyplot.show)(lambda *_args, **_kwargs: _show_open_figures())
+    pyplot.show = wraps(pyplot.show)(lambda *args, **options: _show_pyplot(*args, **options))
+    _observe_backend(pyplot, "switch_backend")
+
+
+def _show_pyplot(close: object = None, block: object = None, **_options: object) -> None:
+    _show_open_figures()
+    if is_inline and close is not False and block is not False:
+        _close_figures()
+
+
+def select_backend(name: object) -> None:
+    global is_inline
+    is_inline = "inline" in str(name)
+
+
+def _observe_backend(module: Any, name: str) -> None:
+    original = getattr(module, name)
+
+    @wraps(original)
+    def select(*args: Any, **options: Any) -> None:
+        backend = next(iter(args), options.get("backend") or options.get("newbackend"))
+        original(*args, **options)
+        if is_user_code(sys._getframe().f_back):
+            select_backend(backend)
+
+    setattr(module, name, select)
+
+
+def _adapt_figure(module: Any) -> None:
+    original = module.Figure.savefig
+
+    @wraps(original)
+    def savefig(self: Any, *args: Any, **options: Any) -> Any:
+        if sys._getframe(1).f_globals is not globals() and _is_empty(self):
+            runs.current.warn_once(EMPTY_FIGURE_WARNING)
+        return original(self, *args, **options)
+
+    module.Figure.savefig = savefig
+    module.Figure.show = _show_method
+
+
+def _is_empty(figure: Any) -> bool:
+    """Calls such as `plt.title` and `plt.legend` create axes in a new figure, but draw nothing."""
+    if figure.artists or figure.lines or figure.patches or figure.images or figure.legends or figure.subfigs:
+        return False
+    if any(text is not figure._suptitle for text in figure.texts):
+        return False
+    return not any(axes.has_data() or axes.texts or axes.tables or axes.artists or axes.child_axes for axes in figure.axes)
 
 
 def _show_method(self: object, *_args: object, **_kwargs: object) -> None:
@@ -216,15 +272,21 @@ def _show_figure(figure: Any) -> None:
     if _has_room():
         output = BytesIO()
         figure.savefig(output, format="png", bbox_inches="tight")
-        runs.current.images.append(output.getvalue())
+        if output.getvalue() not in runs.current.images:
+            runs.current.images.append(output.getvalue())
 
 
 def _show_open_figures() -> None:
     for _, manager in sorted(_open_figures.items()):
+        figure = manager.canvas.figure
+        is_shown = not figure.stale and getattr(manager, "_has_been_shown", False)
         # The first child is the background. `plt.clf()` leaves a figure that has nothing else.
-        if len(manager.canvas.figure.get_children()) > 1:
-            _show_figure(manager.canvas.figure)
-    _close_figures()
+        if len(figure.get_children()) > 1 and not is_shown:
+            _show_figure(figure)
+            manager._has_been_shown = True
+            figure.stale = False
+            # Drawing clears `stale` too, so a change before the code's own `draw` must be noticed when it happens.
+            figure.canvas.mpl_connect("draw_event", lambda _event, manager=manager: setattr(manager, "_has_been_shown", False))
 
 
 def _close_figures() -> None:

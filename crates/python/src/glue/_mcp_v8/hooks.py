@@ -35,8 +35,9 @@ class _ImportObserver:
             return None
         for finder in sys.meta_path[sys.meta_path.index(self) + 1 :]:
             if (spec := finder.find_spec(name, path, target)) is not None:
-                # A user's file may have the name of a library.
-                if spec.loader is not None and (not spec.has_location or str(spec.origin).startswith("/lib/")):
+                # A user's file may have the name of a library, but not that of a private package's module.
+                is_library = not spec.has_location or str(spec.origin).startswith("/lib/") or (name.startswith("_") and "." in name)
+                if spec.loader is not None and is_library:
                     spec.loader = _NotifyingLoader(spec)  # type: ignore[assignment]
                 return spec
         return None

@@ -1,87 +1,31 @@
-"""IPython's common magic commands and shell escapes. Each becomes a call on its own line, so line numbers stay valid."""
+"""IPython's common magic commands. One that cannot follow an argument raises an error or warns."""
 
+import inspect
 import os
 import re
-import runpy
-import shlex
-import subprocess
+import statistics
 import sys
 import time
 from collections.abc import Callable
-from contextlib import redirect_stderr, redirect_stdout
+from contextlib import ExitStack, redirect_stderr, redirect_stdout, suppress
 from io import StringIO
-from types import FrameType, SimpleNamespace
-from typing import NamedTuple
+from types import SimpleNamespace
 
-from . import cells, commands, event_loop, runs
+from . import figures, runs, shell_magics, texts
+from .magic_calls import Invocation, UsageError
+from .run_magic import run_file
 
-_COMMAND = re.compile(r"(?P<start>\s*(?:[\w.]+\s*=\s*)?)(?P<name>!|%%?\w+|pip3?(?=\s+install\b))(?P<arguments>.*)", re.DOTALL)
+TIMEIT_OPTIONS = re.compile(r"(-[oqtc]*([nrp]\s*\d+|v\s+\w+)\s*|-[oqtc]+\s+|-[oqtc]+$)*")
+# These ask for what happens here anyway, or configure a front end.
+NEUTRAL_EXTENSIONS = ("autoreload",)
+NEUTRAL_SETTINGS = ("InlineBackend.", "Completer.", "IPCompleter.")
+VARIABLE_TEXT_BYTES_MAX = 50
 
-
-class Invocation(NamedTuple):
-    arguments: str
-    # The rest of the cell, for a command that starts with %%.
-    body: str
-    frame: FrameType
-
-    def compile(self, source: str, line_offset: int = 0) -> Callable[[], object]:
-        lines = ["\n"] * (self.frame.f_lineno + line_offset - 1) + StringIO(source).readlines()
-        statements, expression = cells.compile_lines(lines, self.frame.f_code.co_filename)
-        runs.current.code += (statements, expression)
-
-        def evaluate() -> object:
-            value = None
-            for code in filter(None, (statements, expression)):
-                value = eval(code, self.frame.f_globals, self.frame.f_locals)
-                value = event_loop.wait(value) if cells.is_async(code) else value
-            return value
-
-        return evaluate
-
-    def expanded(self) -> str:
-        """Replaces `{expression}` and `$variable`. What is not Python is left to the shell."""
-
-        def replace(match: re.Match[str]) -> str:
-            if match[2] and match[2] not in self.frame.f_globals and match[2] not in self.frame.f_locals:
-                return match[0]
-            try:
-                return str(eval(match[1] or match[2], self.frame.f_globals, self.frame.f_locals))
-            except (NameError, SyntaxError):
-                return match[0]
-
-        return re.sub(r"(?<![$'])\{([A-Za-z_][^{}]*)\}|\$([A-Za-z_]\w*)", replace, self.arguments)
-
-    def words(self) -> list[str]:
-        return shlex.split(self.expanded(), comments=True)
-
-    def required_words(self) -> list[str]:
-        if words := self.words():
-            return words
-        raise ValueError("this magic command needs the name of a file")
-
-
-def translate(lines: list[str], error_line: int) -> str | None:
-    """Replaces the command that has caused a syntax error. Returns None if there is no supported one."""
-    # The tokenizer can fail on a later line first, such as on an apostrophe in the text of %%writefile.
-    first = next((index for index, line in enumerate(lines) if line.strip() and not line.startswith("#")), 0)
-    index = first if lines and lines[first].startswith("%%") else error_line - 1
-    if not 0 <= index < len(lines):
-        return None
-    end = index + 1
-    while end < len(lines) and lines[end - 1].endswith("\\\n"):
-        end += 1
-    match = _COMMAND.fullmatch("".join(lines[index:end]).replace("\\\n", " "))
-    if match is None or match["name"] not in COMMANDS:
-        return None
-    name = "%sx" if match["name"] == "!" and "=" in match["start"] else match["name"]
-    rest = "".join(lines[end:])
-    body, rest = (rest, "") if name.startswith("%%") else ("", rest)
-    call = f"__import__({__name__!r}).magics.run({name!r}, {match['arguments'].strip()!r}, {body!r})"
-    return "".join([*lines[:index], match["start"], call, "\n" * (end - index), rest])
+_previous_directory: str | None = None
 
 
 def run(name: str, arguments: str, body: str) -> object:
-    return COMMANDS[name](Invocation(arguments, body, sys._getframe(1)))
+    return COMMANDS[name](Invocation(name, arguments, body, sys._getframe(1)))
 
 
 def _duration(seconds: float) -> str:
@@ -90,6 +34,8 @@ def _duration(seconds: float) -> str:
 
 
 def _time(call: Invocation) -> object:
+    if call.body and call.arguments.partition("#")[0]:
+        raise UsageError("%%time takes no arguments; put the code on the next line")
     evaluate = call.compile(call.body, 1) if call.body else call.compile(call.arguments)
     start = time.perf_counter()
     value = evaluate()
@@ -100,98 +46,189 @@ def _time(call: Invocation) -> object:
 def _timeit(call: Invocation) -> object:
     from timeit import Timer
 
-    statement = re.sub(r"^(-[nr]\s*\d+\s*|-[oq]\s+)*", "", call.arguments)
-    options = dict(re.findall(r"-(\w)\s*(\d*)", call.arguments.removesuffix(statement)))
-    namespace = call.frame.f_globals | dict(call.frame.f_locals)
+    statement = TIMEIT_OPTIONS.sub("", call.arguments, count=1)
+    options, _ = call.parse("n:r:p:v:oqtc", words=call.arguments.removesuffix(statement).split())
+    namespace = call.variables()
     timer = Timer(call.body, statement or "pass", globals=namespace) if call.body else Timer(statement, globals=namespace)
-    loops = int(options.get("n") or timer.autorange()[0])
-    timings = [seconds / loops for seconds in timer.repeat(int(options.get("r", 3)), loops)]
-    average = sum(timings) / len(timings)
-    if "q" not in options:
-        print(f"{_duration(average)} per loop (mean of {len(timings)} runs, {loops} loops each)")
-    return SimpleNamespace(average=average, best=min(timings), worst=max(timings), timings=timings) if "o" in options else None
+    loops = int(options.get("-n") or timer.autorange()[0])
+    all_runs = timer.repeat(int(options.get("-r", 7)), loops)
+    timings = [seconds / loops for seconds in all_runs]
+    result = SimpleNamespace(loops=loops, repeat=len(timings), all_runs=all_runs, timings=timings, best=min(timings), worst=max(timings))
+    vars(result).update(average=statistics.fmean(timings), stdev=statistics.pstdev(timings))
+    if "-q" not in options:
+        print(f"{_duration(result.average)} per loop (mean of {len(timings)} runs, {loops} loops each)")
+    if "-v" in options:
+        call.frame.f_globals[options["-v"]] = result
+    return result if "-o" in options else None
 
 
-def _capture(call: Invocation) -> None:
-    with redirect_stdout(StringIO()) as output, redirect_stderr(StringIO()) as errors:
-        call.compile(call.body, 1)()
-    for name in filter(str.isidentifier, call.words()):
-        call.frame.f_globals[name] = SimpleNamespace(stdout=output.getvalue(), stderr=errors.getvalue())
+class CapturedIO:
+    def __init__(self, output: StringIO, errors: StringIO, images: list[bytes]) -> None:
+        self.stdout = output.getvalue()
+        self.stderr = errors.getvalue()
+        self._images = images
+
+    def __str__(self) -> str:
+        return self.stdout
+
+    def show(self) -> None:
+        sys.stdout.write(self.stdout)
+        sys.stderr.write(self.stderr)
+        for image in self._images:
+            figures.show(image)
+
+    __call__ = show
+
+
+def _capture(call: Invocation) -> object:
+    options, names = call.parse("", "no-stdout", "no-stderr", "no-display", operands_max=1)
+    output, errors = StringIO(), StringIO()
+    images = runs.current.images
+    shown_count = len(images)
+    value = None
+    try:
+        with ExitStack() as stack:
+            if "--no-stdout" not in options:
+                stack.enter_context(redirect_stdout(output))
+            if "--no-stderr" not in options:
+                stack.enter_context(redirect_stderr(errors))
+            value = call.compile(call.body, 1)()
+            if "--no-display" in options:
+                return value
+            figures.show_remaining(None)
+            return None
+    finally:
+        captured = [] if "--no-display" in options else images[shown_count:]
+        del images[len(images) - len(captured) :]
+        for name in names:
+            call.frame.f_globals[name] = CapturedIO(output, errors, captured)
 
 
 def _write_file(call: Invocation) -> None:
-    *options, path = call.required_words()
-    with open(os.path.expanduser(path), "a" if {"-a", "--append"} & set(options) else "w") as file:
+    options, names = call.parse("a", "append", operands_max=1)
+    if not names:
+        raise UsageError(f"{call.name} needs the name of a file")
+    path = os.path.expanduser(names[0])
+    action = "Writing" if not os.path.exists(path) else "Appending to" if options else "Overwriting"
+    with open(path, "a" if options else "w", encoding="utf-8") as file:
         file.write(call.body)
-    print(f"Writing {path}")
+    print(action, path)
 
 
-def _shell(call: Invocation) -> None:
-    if status := commands.call(call.expanded(), shell=True):
-        runs.current.warn_once(f"The command `{call.arguments[:200]}` exited with status {status}.")
+def _change_directory(call: Invocation) -> None:
+    global _previous_directory
+    options, words = call.parse("q", operands_max=None)
+    current = os.getcwd()
+    target = _previous_directory if words == ["-"] else os.path.expanduser(" ".join(words) or "~")
+    if target is None:
+        raise UsageError("%cd: there is no previous directory")
+    os.chdir(target)
+    if os.getcwd() != current:
+        _previous_directory = current
+    if not options:
+        print(os.getcwd())
 
 
-def _bash(call: Invocation) -> None:
-    commands.run(call.body, shell=True, executable="bash", check=True)
-
-
-def _pip(call: Invocation) -> None:
-    from . import pip
-
-    # pip prints little here, so redirections and filters are dropped.
-    pip.main(shlex.split(re.split(r"\s(?:\||[12&]?>(?!=))", call.expanded())[0], comments=True))
-
-
-def _run_file(call: Invocation) -> None:
-    words = [word for word in call.required_words() if word != "-i"] or [""]
-    namespace = call.frame.f_globals
-    arguments, path = sys.argv, sys.path[:]
-    sys.argv = words
-    sys.path.insert(0, os.path.dirname(os.path.abspath(words[0])))
-    try:
-        defined = runpy.run_path(words[0], namespace if "-i" in call.words() else None, "__main__")
-        namespace.update({name: value for name, value in defined.items() if not name.startswith("__")})
-    except SystemExit as request:
-        if request.code:
-            raise
-    finally:
-        sys.argv, sys.path[:] = arguments, path
+def _working_directory(call: Invocation) -> str:
+    call.parse()
+    return os.getcwd()
 
 
 def _environment(call: Invocation) -> object:
-    name, *value = re.split(r"\s*=\s*|\s+", call.expanded(), maxsplit=1)
-    if value:
-        os.environ[name] = value[0]
-        return None
-    return os.environ[name] if name else dict(os.environ)
+    text = call.expanded()
+    name, *values = (part.strip() for part in (text.split("=", 1) if "=" in text else text.split(None, 1) or [""]))
+    if not values:
+        return os.environ[name] if name else dict(os.environ)
+    if not name or len(name.split()) > 1:
+        raise UsageError(f"{call.name}: {name!r} is not the name of a variable; write NAME=VALUE")
+    os.environ[name] = values[0]
+    print(f"env: {name}={values[0]}")
+    return None
 
 
-def _variables(call: Invocation) -> list[str]:
-    return [name for name in call.frame.f_globals if not name.startswith("_") and name != "input"]
+def _variable_names(call: Invocation) -> list[str]:
+    _, kinds = call.parse(operands_max=None)
+    variables = call.frame.f_globals
+    names = (name for name in variables if not name.startswith("_") and name != "input")
+    return sorted(name for name in names if not kinds or type(variables[name]).__name__ in kinds)
+
+
+def _list_variables(call: Invocation) -> None:
+    names = _variable_names(call)
+    if not names:
+        print("No variables match your requested type." if call.arguments else "Interactive namespace is empty.")
+    elif call.name == "%who":
+        print(*names, sep="\t ")
+    else:
+        for name in names:
+            value = call.frame.f_globals[name]
+            print(f"{name:10} {type(value).__name__:10}", *texts.describe(value, VARIABLE_TEXT_BYTES_MAX)[0].split())
 
 
 def _reset(call: Invocation) -> None:
-    for name in _variables(call):
-        del call.frame.f_globals[name]
+    _, targets = call.parse("fs", operands_max=4)
+    if unknown := set(targets) - {"array", "in", "out", "dhist"}:
+        raise UsageError(f"%reset: unknown target {min(unknown)!r}; to delete a variable, use `del`")
+    # There is no history of inputs, outputs or directories to clear.
+    doomed = (getattr(sys.modules.get("numpy"), "ndarray", ()) if "array" in targets else ()) if targets else object
+    for name, value in list(call.frame.f_globals.items()):
+        if issubclass(type(value), doomed) and name != "input" and not (name.startswith("__") and name.endswith("__")):
+            del call.frame.f_globals[name]
+
+
+def _describe(call: Invocation) -> None:
+    try:
+        value = eval(call.arguments, call.variables())
+    except NameError, AttributeError:
+        print(f"Object `{call.arguments}` not found.")
+        return
+    with suppress(TypeError, ValueError):
+        print(f"Signature: {call.arguments}{inspect.signature(value)}")
+    text = inspect.getdoc(value) or "<no docstring>"
+    if call.name == "%pinfo2":
+        with suppress(TypeError, OSError):
+            text = inspect.getsource(value)
+    print(f"Type: {type(value).__name__}", text, sep="\n")
+
+
+def _select_backend(call: Invocation) -> None:
+    _, names = call.parse(operands_max=1)
+    figures.select_backend(names[0] if names else "inline")
+
+
+def _warn_unless_neutral(call: Invocation) -> None:
+    names = call.arguments.partition("#")[0].split()
+    if not names or not (names[0].startswith(NEUTRAL_SETTINGS) or names[0] in NEUTRAL_EXTENSIONS):
+        runs.current.warn_once(f"`{call.name} {call.arguments[:200]}` has no effect, because this sandbox does not run IPython.")
+
+
+def _print_body(call: Invocation) -> None:
+    call.parse("", "isolated")
+    print(call.body, end="")
 
 
 COMMANDS: dict[str, Callable[[Invocation], object]] = {
-    # These ask for what happens here anyway, or configure a front end.
-    **dict.fromkeys(["%matplotlib", "%config", "%load_ext", "%reload_ext", "%autoreload", "%xmode"], lambda _call: None),
-    **dict.fromkeys(["%pip", "pip", "pip3", "%conda", "%mamba"], _pip),
+    # Edited modules are always reloaded, and tracebacks have one form.
+    **dict.fromkeys(["%autoreload", "%xmode"], lambda _call: None),
+    **dict.fromkeys(["%config", "%load_ext", "%reload_ext"], _warn_unless_neutral),
+    **dict.fromkeys(["%pip", "pip", "pip3", "%conda", "%mamba"], shell_magics.run_pip),
     **dict.fromkeys(["%time", "%%time"], _time),
     **dict.fromkeys(["%timeit", "%%timeit"], _timeit),
     **dict.fromkeys(["%%writefile", "%%file"], _write_file),
-    **dict.fromkeys(["%%bash", "%%sh"], _bash),
-    **dict.fromkeys(["%%html", "%%markdown", "%%latex"], lambda call: print(call.body, end="")),
-    **dict.fromkeys(["%who", "%whos"], lambda call: print(*_variables(call))),
-    "!": _shell,
-    "%sx": lambda call: subprocess.getoutput(call.expanded()).splitlines(),
+    **dict.fromkeys(["%%bash", "%%sh"], shell_magics.run_script),
+    **dict.fromkeys(["%%html", "%%markdown", "%%latex"], _print_body),
+    **dict.fromkeys(["%who", "%whos"], _list_variables),
+    **dict.fromkeys(["%env", "%set_env"], _environment),
+    **dict.fromkeys(["%sx", "%system"], shell_magics.capture),
+    **dict.fromkeys(["%pinfo", "%pinfo2"], _describe),
+    **{f"%{program}": shell_magics.alias(program) for program in ("cat", "cp", "mkdir", "mv", "rm", "rmdir")},
+    "!": lambda call: shell_magics.run_line(call.expanded()),
     "%%capture": _capture,
-    "%cd": lambda call: os.chdir(os.path.expanduser(" ".join(call.words()) or "~")),
-    "%env": _environment,
-    "%ls": lambda call: print(*sorted(os.listdir(*(word for word in call.words() if not word.startswith("-")))), sep="\n"),
-    "%pwd": lambda _call: os.getcwd(),
+    "%cd": _change_directory,
+    "%ls": shell_magics.alias("ls -F"),
+    "%matplotlib": _select_backend,
+    "%pwd": _working_directory,
     "%reset": _reset,
-    "%run": _run_file,
+    "%run": run_file,
+    "%who_ls": _variable_names,
 }

@@ -59,6 +59,8 @@ class ProcessState:
         logging.root.setLevel(logging.root.level)
 
     def close(self) -> None:
+        self._parts.clear()
+        self.exit_handlers.clear()
         for descriptor in self._descriptors:
             os.close(descriptor)
 

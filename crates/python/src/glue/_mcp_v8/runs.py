@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from .cancellation import BlockingCall, Cancellation
+    from .patch_logs import PatchLog
 
 
 class Run:
@@ -32,6 +33,14 @@ class Run:
         self.cancellation: Cancellation | None = None
         # For each script that `subprocess.run` is running, outermost first, the function that enters or leaves it.
         self.script_switches: list[Callable[[], None]] = []
+        # For each script or test runner that is running, the record of its changes to libraries.
+        self.patch_logs: list[PatchLog] = []
+        # Whether no other run can follow, and this one has yet to be finalized.
+        self.is_last = False
+        self.has_exit_handlers = False
+        # What existed when the run began.
+        self.resource_counts = (0, 0, 0)
+        self.variable_count = 0
         # Why an allowed module could not be installed, by name.
         self.import_failures: dict[str, str] = {}
 

@@ -1,6 +1,7 @@
 """Runs `python ARGUMENTS` in this interpreter. A second one would take many seconds to start and to import the packages."""
 
 import asyncio
+import gc
 import getopt
 import os
 import random
@@ -10,20 +11,21 @@ import sys
 import time
 import warnings
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from contextvars import Context
 from copy import deepcopy
 from pathlib import Path
 from tempfile import TemporaryFile
 from textwrap import dedent
-from types import FrameType, ModuleType
+from types import FrameType
 
 from _mcp_v8_bridge import set_alarm
 from _mcp_v8_core import schedule
 
-from . import operations, pip, runs, session_imports, tracebacks
+from . import exits, figures, open_files, operations, pip, runs, session_imports, tracebacks
 from .commands import Command, Outcome
 from .operations import Script, ScriptTimeout, script_deadline
+from .patch_logs import PatchLog
 from .process_state import STREAMS, ImmediateExit, ProcessState
 
 USAGE_STATUS = 2
@@ -39,6 +41,7 @@ def run(arguments: list[str], command: Command) -> Outcome:
     os.listdir(command.directory)
     if any(not name or "=" in name or "\0" in name + value for name, value in command.environment.items()):
         raise ValueError("illegal environment variable")
+    earlier_files = open_files.OpenFiles()
     with ExitStack() as stack:
         source, output, errors = files = [stack.enter_context(TemporaryFile(buffering=0, dir="/tmp")) for _ in STREAMS]
         source.write(command.input)
@@ -51,7 +54,12 @@ def run(arguments: list[str], command: Command) -> Outcome:
         status = Context().run(_run_in_state, arguments, state, command.timeout_secs)
         for file in files:
             file.seek(0)
-        return Outcome(status, output.read(), errors.read())
+        outcome = Outcome(status, output.read(), errors.read())
+    if status is None:
+        # A process that is killed loses its locks too.
+        gc.collect()
+    earlier_files.release_added()
+    return outcome
 
 
 def _isolate_libraries(stack: ExitStack) -> None:
@@ -76,6 +84,8 @@ def _run_in_state(arguments: list[str], state: ProcessState, timeout_secs: float
     held_callbacks: list[int] = []
     state.add(operations, active_script=Script(deadline, held_callbacks, end_time))
     state.add(sys.modules[__name__], _end_time=end_time)
+    # No window opens for a script, so showing a figure does not close it.
+    state.add(figures, is_inline=False)
     handler = signal.signal(signal.SIGALRM, _interrupt)
     try:
         with _entered(state):
@@ -121,21 +131,27 @@ def _interrupt(_number: int, frame: FrameType | None) -> None:
 
 
 def _run_to_exit(arguments: list[str], state: ProcessState) -> int:
-    status = _exit_status(lambda: _execute(arguments), state)
-    while state.exit_handlers:
-        _exit_status(state.exit_handlers.pop(), state)
-    # Releasing the variables flushes the files that the script has left open.
-    for module in session_imports.exchange(session_imports.ModuleSet({}, {})).modules.values():
-        for name in reversed(list(vars(module))):
-            if not name.startswith("__") and not isinstance(vars(module)[name], ModuleType):
-                vars(module)[name] = None
+    handler_counts = exits.count_resources()[:2]
+    log = PatchLog()
+    try:
+        status = _exit_status(lambda: _execute(arguments, log.sources), state)
+        while state.exit_handlers:
+            _exit_status(state.exit_handlers.pop(), state)
+    finally:
+        # The script may have replaced these, and the log restores them.
+        for stream in sys.__stdout__, sys.__stderr__, sys.stdout, sys.stderr:
+            with suppress(Exception):
+                stream.flush()  # type: ignore[union-attr]
+        log.undo()
+    exits.run_library_handlers(*handler_counts)
+    exits.release(exits.variables_of(session_imports.exchange(session_imports.ModuleSet({}, {})).modules.values()))
     return status
 
 
 def _exit_status(function: Callable[[], object], state: ProcessState) -> int:
     try:
         function()
-    except (ScriptTimeout, asyncio.CancelledError):
+    except ScriptTimeout, asyncio.CancelledError:
         raise
     except SystemExit as request:
         if isinstance(request, ImmediateExit):
@@ -165,7 +181,8 @@ def _parse(arguments: list[str]) -> tuple[dict[str, str], list[str]]:
     return dict(options), operands + arguments[end:]
 
 
-def _execute(arguments: list[str]) -> None:
+def _execute(arguments: list[str], sources: list[bytes]) -> None:
+    """Adds the main program to `sources`, unless it is a module."""
     options, operands = _parse(arguments)
     namespace = vars(sys.modules["__main__"])
     if "-W" in options:
@@ -179,10 +196,12 @@ def _execute(arguments: list[str]) -> None:
         vars(runpy)["_run_module_as_main"](options["-m"])
     elif "-c" in options:
         _start(["-c", *operands], "")
+        sources.append(options["-c"].encode(errors="replace"))
         exec(compile(dedent(options["-c"]), "<string>", "exec"), namespace)
     elif not operands or operands[0] == "-":
         _start(operands or [""], "")
-        exec(compile(sys.stdin.read(), "<stdin>", "exec"), namespace)
+        sources.append(sys.stdin.read().encode())
+        exec(compile(sources[-1], "<stdin>", "exec"), namespace)
     elif os.path.isdir(operands[0]) or operands[0].endswith((".zip", ".pyz")):
         _start(operands, os.path.abspath(operands[0]))
         vars(runpy)["_run_module_as_main"]("__main__", alter_argv=False)
@@ -193,6 +212,7 @@ def _execute(arguments: list[str]) -> None:
             source = Path(path).read_bytes()
         except OSError as error:
             raise _usage_error(f"can't open file {path!r}: [Errno {error.errno}] {error.strerror}") from None
+        sources.append(source)
         exec(compile(source, path, "exec"), namespace)
 
 

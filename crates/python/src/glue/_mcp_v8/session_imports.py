@@ -71,7 +71,7 @@ def install() -> None:
     vars(builtins)["__import__"] = _import
     # `warnings` skips the frames of files with such a name, so a deprecated module's warning points to the code that imports it.
     _import.__code__ = _import.__code__.replace(co_filename=f"{__file__} (importlib._bootstrap)")
-    vars(importlib)["import_module"] = _after_unloading(importlib.import_module)
+    vars(importlib)["import_module"] = _watching(importlib.import_module)
     vars(importlib)["reload"] = _reload
     SourceFileLoader.get_code = _get_code  # type: ignore[method-assign, assignment]
     hooks.after_import("unittest", _adapt_unittest)
@@ -119,7 +119,7 @@ def _defining_namespace(value: object) -> object:
 def exchange(replacement: ModuleSet) -> ModuleSet:
     """Replaces all modules of the session, and returns the previous ones."""
     global _loaded, _checked_generation
-    names = [name for name, module in list(sys.modules.items()) if name == "__main__" or _is_from_session(module)]
+    names = [name for name, module in list(sys.modules.items()) if name == "__main__" or is_from_session(module)]
     previous = ModuleSet({name: sys.modules.pop(name) for name in names}, _loaded)
     sys.modules.update(replacement.modules)
     _loaded = replacement.files
@@ -127,11 +127,23 @@ def exchange(replacement: ModuleSet) -> ModuleSet:
     return previous
 
 
+def sources() -> list[bytes]:
+    return [loaded.source for loaded in _loaded.values()]
+
+
+def mentions(text: bytes) -> bool:
+    return any(text in source for source in sources())
+
+
+def loaded_names() -> set[str]:
+    return set(filter(_is_current, _loaded))
+
+
 def is_shared(path: str) -> bool:
     return not path.startswith("/lib/") and f"{os.path.realpath(path)}/".startswith(SHARED_DIRECTORIES)
 
 
-def _is_from_session(module: object) -> bool:
+def is_from_session(module: object) -> bool:
     spec = vars(module).get("__spec__") if type(module) is ModuleType else None
     if spec is None:
         return False
@@ -232,7 +244,23 @@ def _import(name: str, globals: Any = None, locals: Any = None, fromlist: Any = 
     if not is_loaded_library:
         _unload_changed()
     module = _original_import(name, globals, locals, fromlist, level)
-    return hooks.user_views.get(getattr(module, "__name__", ""), module)
+    module = hooks.user_views.get(getattr(module, "__name__", ""), module)
+    for log in runs.current.patch_logs:
+        log.watch(module, sys.modules.get(name), *(sys.modules.get(f"{name}.{member}") for member in fromlist or ()))
+    return module
+
+
+def _watching(import_module: Any) -> Any:
+    @wraps(import_module)
+    def call(name: str, package: str | None = None) -> object:
+        _unload_changed()
+        module = import_module(name, package)
+        if runs.current.patch_logs and is_user_code(sys._getframe().f_back):
+            for log in runs.current.patch_logs:
+                log.watch(module)
+        return module
+
+    return call
 
 
 def _is_current(name: str) -> bool:
@@ -246,14 +274,17 @@ def _unload_changed() -> None:
     if not _loaded or _checked_generation == file_generation():
         return
     _checked_generation = file_generation()
-    for name in _stale_names():
-        del _loaded[name]
-        module = sys.modules.pop(name)
-        _replaced.append(module)
-        # `from package import module` would find the old module as an attribute.
-        package, _, member = name.rpartition(".")
-        if getattr(sys.modules.get(package), member, None) is module:
-            delattr(sys.modules[package], member)
+    _replaced.extend(map(unload, _stale_names()))
+
+
+def unload(name: str) -> ModuleType:
+    del _loaded[name]
+    module = sys.modules.pop(name)
+    # `from package import module` would find the old module as an attribute.
+    package, _, member = name.rpartition(".")
+    if getattr(sys.modules.get(package), member, None) is module:
+        delattr(sys.modules[package], member)
+    return module
 
 
 def _stale_names() -> list[str]:

@@ -1,5 +1,6 @@
 """Runs a simple shell line that starts this interpreter, which a real shell cannot do."""
 
+import glob
 import os
 import re
 import shlex
@@ -54,7 +55,16 @@ def _is_internal(program: str, command: Command) -> bool:
 
 def _has_expansion(token: str) -> bool:
     parts = re.findall(r"""'[^']*'|("(?:[^"\\]|\\.)*")|\\.|(.)""", token, re.DOTALL)
-    return any(re.search(r"[$`]", quoted) or re.search(r"[$`*?]", plain) for quoted, plain in parts)
+    return any(re.search(r"[$`]", quoted) or re.search(r"[$`]", plain) for quoted, plain in parts)
+
+
+def _expand_pattern(token: str, directory: str) -> list[str]:
+    """As in a shell, only unquoted wildcards match, and a pattern without a match stays as it is."""
+    parts = re.findall(r"""('[^']*'|"(?:[^"\\]|\\.)*"|\\.)|(.)""", os.path.expanduser(token), re.DOTALL)
+    if not any(plain in ("*", "?", "[") for _, plain in parts):
+        return [_unquote(token)]
+    pattern = "".join(plain or glob.escape("".join(shlex.split(quoted))) for quoted, plain in parts)
+    return sorted(glob.glob(pattern, root_dir=directory)) or [_unquote(token)]
 
 
 def _unquote(token: str) -> str:
@@ -70,7 +80,7 @@ def run(shell: str, steps: list[Step], command: Command) -> Outcome:
     last = Outcome(0, b"", b"")
     is_skipped = False
     end_time = None if command.timeout_secs is None else time.time() + command.timeout_secs
-    for separator, tokens in steps:
+    for (separator, tokens), (next_separator, _) in zip(steps, [*steps[1:], (";", [])], strict=True):
         if separator != "|":
             is_skipped = separator == ("&&" if last.status else "||")
         if is_skipped or last.status is None:
@@ -80,15 +90,19 @@ def run(shell: str, steps: list[Step], command: Command) -> Outcome:
         else:
             output += last.stdout
         if tokens[0] == "cd":
-            directory = os.path.join(command.directory, _unquote(tokens[1] if tokens[1:] else "~"))
+            directory = os.path.join(command.directory, _expand_pattern(tokens[1] if tokens[1:] else "~", command.directory)[0])
             last = Outcome(0, b"", b"") if os.path.isdir(directory) else Outcome(1, b"", f"cd: no directory {directory}\n".encode())
             command = command if last.status else replace(command, directory=os.path.realpath(directory))
         else:
-            last = _run_step(shell, tokens, replace(command, merges_errors=False, timeout_secs=end_time and end_time - time.time()))
+            merges_errors = command.merges_errors and next_separator != "|"
+            timeout_secs = end_time and end_time - time.time()
+            last = _run_step(shell, tokens, replace(command, merges_errors=merges_errors, timeout_secs=timeout_secs))
             command = replace(command, input=b"")
-        errors += last.stderr
-    output += last.stdout
-    return Outcome(last.status, output + errors, b"") if command.merges_errors else Outcome(last.status, output, errors)
+        if command.merges_errors:
+            output += last.stderr
+        else:
+            errors += last.stderr
+    return Outcome(last.status, output + last.stdout, errors)
 
 
 def _run_step(shell: str, tokens: list[str], command: Command) -> Outcome:
@@ -96,7 +110,7 @@ def _run_step(shell: str, tokens: list[str], command: Command) -> Outcome:
         return execute([shell, "-c", " ".join(tokens)], command)
     words: list[str] = []
     # For each stream, the number of a stream of the whole line, or a path and a mode.
-    targets: dict[int, int | tuple[str, str]] = {1: 1, 2: 2}
+    targets: dict[int, int | tuple[str, str]] = {1: 1, 2: 1 if command.merges_errors else 2}
     remaining = iter(tokens)
     for token in remaining:
         if token == "2>&1":
@@ -111,7 +125,7 @@ def _run_step(shell: str, tokens: list[str], command: Command) -> Outcome:
             name, _, value = _unquote(token).partition("=")
             command = replace(command, environment=command.environment | {name: value})
         else:
-            words.append(_unquote(token))
+            words += _expand_pattern(token, command.directory)
     outcome = execute(words, replace(command, merges_errors=targets[1] == targets[2]))
     contents = {targets[2]: outcome.stderr, targets[1]: outcome.stdout}
     for destination, data in contents.items():

@@ -36,7 +36,7 @@ def describe(error: BaseException, cell: str, *, is_compiled: bool) -> dict[str,
             summary.text = summary.text or lines[error.lineno - 1]
             hint = _syntax_hint(lines[error.lineno - 1].strip())
     else:
-        hint = _import_hint(error) or _path_hint(error) or _await_hint(error, summary.stack)
+        hint = _import_hint(error) or _similar_name_hint(error) or _path_hint(error) or _await_hint(error, summary.stack)
         if isinstance(error, MemoryError):
             hint = "Delete large variables, process the data in parts, or raise `memory_mb`, whose maximum is --memory-mb-max."
         if isinstance(error, NameError) and error.name == "__file__":
@@ -116,6 +116,14 @@ def _import_hint(error: BaseException) -> str | None:
     # pandas sometimes drops the cause, and only names the package.
     messages = [argument for argument in error.args if isinstance(argument, str)]
     return "\n".join(failure for module, failure in runs.current.import_failures.items() if any(module in text for text in messages))
+
+
+def _similar_name_hint(error: BaseException) -> str | None:
+    if not isinstance(error, FileNotFoundError) or not isinstance(error.filename, str | os.PathLike):
+        return None
+    from .similar_names import hint
+
+    return hint(os.fsdecode(error.filename))
 
 
 def _path_hint(error: BaseException) -> str | None:

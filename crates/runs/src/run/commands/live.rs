@@ -43,6 +43,8 @@ pub(super) struct LiveCommands {
     pub program_session: Option<SessionId>,
     /// The `allow_net` lists of the session and the request.
     pub host_lists: Vec<Vec<String>>,
+    /// Whether Python has `/mnt/data` as a link. Commands of all languages then get it, because they share kept sandboxes.
+    pub has_data_link: bool,
     /// Locked after `state`, if both are held.
     pub access: Mutex<AccessMonitor>,
     pub state: Mutex<LiveState>,
@@ -520,7 +522,10 @@ impl LiveCommands {
         let config = self.node.config();
         let spec =
             super::project_mounts::arrange(spec, config, workspace.projects.clone(), project).await;
-        let spec = spec.map_err(|error| CommandFailure::new("EIO", &error))?;
+        let mut spec = spec.map_err(|error| CommandFailure::new("EIO", &error))?;
+        if self.has_data_link {
+            crate::run::data_link::add_to_command(&mut spec, config);
+        }
         self.access().record_start(&spec);
         Ok(spec)
     }

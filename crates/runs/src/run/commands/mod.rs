@@ -75,6 +75,7 @@ impl RunCommands {
         let is_granted = run
             .grant
             .is_none_or(|grant| grant.config.commands.is_some());
+        let config = run.grant.map_or(&node.config, |grant| &grant.config.run);
         Self(match (calls, node.commands.get().filter(|_| is_granted)) {
             (CallMode::Repeated(journal), _) => {
                 Mode::Replayed(Arc::new(ReplayedCommands::new(journal, script)))
@@ -96,6 +97,8 @@ impl RunCommands {
                         .program
                         .as_ref()
                         .and_then(|program| program.session_id),
+                    has_data_link: node.config.python.is_some()
+                        && super::data_link::is_free(&config.workspace.mounts),
                     access: AccessMonitor::new(
                         run,
                         &node.config.workspace.mounts,

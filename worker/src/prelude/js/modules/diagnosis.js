@@ -8,6 +8,8 @@ internal.refusalOfRun = undefined;
 internal.checkSocketInterception = undefined;
 
 internal.packageHint = (thrown, stack) => {
+  const fileHint = StringPrototypeIndexOf(stack, "ENOENT") >= 0 && requireBuiltin("internal:workspace/similar_names").hint(thrown);
+  if (fileHint) return fileHint;
   const hasPackage = StringPrototypeIndexOf(stack, "/packages/") >= 0 || StringPrototypeIndexOf(stack, "/node_modules/") >= 0;
   return hasPackage ? requireBuiltin("internal:packages/diagnosis").hint(thrown, stack) : undefined;
 };

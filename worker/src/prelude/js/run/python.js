@@ -24,6 +24,8 @@ const VARIABLES_MAX = 10000;
 const memoryLimit = { bytes: 0, run: 0 };
 /** The most recent reply with a Python exception, which is also the reason of that run's rejection. @type {Prelude.PythonReply | undefined} */
 let failedReply;
+/** Whether the heap is discarded after the program that is resuming. */
+let resumesAsLastRun = false;
 
 /** @returns {Prelude.PythonInterpreter | undefined} */
 const currentInterpreter = () => /** @type {any} */ (globalThis)[INTERPRETER];
@@ -84,14 +86,14 @@ const load = async () => {
   return interpreter;
 };
 
-internal.runPython = async (source, inputJson, resultBytesMax, memoryBytes) => {
+internal.runPython = async (source, inputJson, resultBytesMax, memoryBytes, isLastRun) => {
   let interpreter = currentInterpreter();
   let reply;
   setMemoryLimit(memoryBytes);
   try {
     interpreter ??= await load();
     markPythonLoaded(interpreter.revision ?? 0);
-    reply = await interpreter.run(source, { inputJson, resultBytesMax });
+    reply = await interpreter.run(source, { inputJson, resultBytesMax, isLastRun });
   } catch (error) {
     // Python's own exceptions are replies, so the interpreter is in an unknown state.
     const message = internal.describeError(error)[1];
@@ -108,13 +110,17 @@ internal.runPython = async (source, inputJson, resultBytesMax, memoryBytes) => {
   return [isJsonTooLong ? undefined : json, clip(text, resultBytesMax), isTruncated, textBytes, attachmentsOf(reply)];
 };
 
+internal.setLastPythonRun = (isLastRun) => {
+  resumesAsLastRun = isLastRun;
+};
+
 // Other runs may use the heap of a paused program before it resumes.
 pauseHooks[pauseHooks.length] = () => {
   const bytesMax = currentMemoryLimit();
   const resumeInterpreter = currentInterpreter()?.pause();
   return () => {
     setMemoryLimit(bytesMax);
-    resumeInterpreter?.();
+    resumeInterpreter?.(resumesAsLastRun);
   };
 };
 

@@ -5,7 +5,8 @@
 // for that step, and such a signal goes to `inbox` and from there to the next wait that asks for the same.
 
 const {
-  DateNow, Error, JSONParse, JSONStringify, MathTrunc, Promise, TypeError, defineGlobal, list, requireDictionary,
+  DateNow, Error, JSONParse, JSONStringify, MathTrunc, Promise, ReflectOwnKeys, RegExpPrototypeExec, TypeError, defineGlobal,
+  list, requireDictionary,
 } = internal.primordials;
 const {
   IN_A_TASK, PROGRAM, abortable, clearTimers, closeCall, countAbandoned, endCalls, hasAwaitedWait, isWanted, isAwaited,
@@ -16,10 +17,16 @@ const { DOMException } = globalThis;
 
 // Its number in `worker-protocol`.
 const SIGNAL = 3;
+// A value of `ConsoleLevel`.
+const WARN_LEVEL = 3;
 // Maximum number of withdrawn waits that can be awaited again. Older ones never settle.
 const WITHDRAWN_MAX = 1000;
 // With this option, a wait resolves to the JSON of the node's reply. Python parses it without rounding integers.
 const RAW_REPLY = Symbol.for("mcp-v8.rawReply");
+/** @type {Record<string, boolean | null>} */
+const IS_OPTION = { __proto__: null, question: true, schema: true, timeout: true, signal: true };
+// Ignoring a key like this would make the wait endless, or accept any value.
+const MISTAKEN_OPTION = /time|deadline|until|expir|wait|ttl|duration|^(ms|secs?|seconds)$|abort|cancel|signal|schema/i;
 
 // What the last step recorded of a wait's call.
 const UNRECORDED = 0;
@@ -194,6 +201,19 @@ internal.withdrawnSignals = () => {
   return ids;
 };
 
+/** @param {object} options */
+const checkOptionNames = (options) => {
+  const keys = ReflectOwnKeys(options);
+  for (let i = 0; i < keys.length; i++) {
+    const key = keys[i];
+    if (typeof key !== "string" || IS_OPTION[key]) continue;
+    const message = `signal: there is no option \`${key}\`; the options are question, schema, timeout and signal`;
+    if (RegExpPrototypeExec(MISTAKEN_OPTION, key) !== null) throw new TypeError(message);
+    // The warnings of a run do not outlast its next step, but its output does.
+    host.print(WARN_LEVEL, message);
+  }
+};
+
 const { signal } = {
   /**
    * @param {string} name
@@ -207,6 +227,7 @@ const { signal } = {
       if (typeof name !== "string") throw new TypeError("signal: the name must be a string");
       if (shared[PROGRAM] === 0) throw new TypeError(`signal: this run cannot receive signals: ${IN_A_TASK}`);
       requireDictionary(options, "signal");
+      if (options !== undefined && options !== null) checkOptionNames(options);
       const { question, schema, timeout } = options ?? { __proto__: null };
       const untilMs = timeout === undefined ? 0 : MathTrunc(DateNow() + toWaitMs(timeout, "signal: timeout"));
       // A copy, since the wait may ask again after the code has changed its object.

@@ -15,6 +15,7 @@ PACKAGES = {
     "minio": "minio-server=2025.01.20.14.49.07",
     "mise": "mise=2026.4.3",
     "mongod": "mongodb=8.3.7",
+    "mysql": "mysql-client=9.6.0",
     "mysqld": "mysql-server=9.6.0",
     "nginx": "nginx=1.31.1",
     "node": "nodejs=24.16.0",

@@ -13,6 +13,7 @@ import os
 import signal
 import socket
 import subprocess
+import uuid
 from pathlib import Path
 from urllib.parse import quote, urlencode
 
@@ -41,7 +42,7 @@ class Certificate:
         self.file = directory / "server.pem"
         self.key = directory / "server.key"
         request = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-        authority = ["-subj", "/CN=Test authority", "-addext", "keyUsage=keyCertSign", "-keyout", "authority.key"]
+        authority = ["-subj", f"/CN=Authority {uuid.uuid4()}", "-addext", "keyUsage=keyCertSign", "-keyout", "authority.key"]
         output_of(*request, *authority, "-out", self.authority, directory=directory)
         server = ["-subj", "/CN=Test server", "-addext", f"subjectAltName={names}", "-addext", "basicConstraints=CA:FALSE"]
         signer: list[Argument] = ["-CA", self.authority, "-CAkey", "authority.key"]
@@ -156,7 +157,7 @@ class MySql(MySqlFamily):
 
 
 class MariaDb(MySqlFamily):
-    """Needs the Debian package mariadb-server-core."""
+    """Needs the Debian packages mariadb-server-core and mariadb-client-core."""
 
     def __init__(self, *flags: str, certificate: Certificate | None = None) -> None:
         super().__init__("/usr/sbin/mariadbd", name="MariaDB", certificate=certificate)

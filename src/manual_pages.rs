@@ -28,6 +28,7 @@ pub const PAGES: &[ManualPage] = pages![
     "concepts",
     "configuration",
     "console",
+    "databases",
     "environments",
     "erasure",
     "errors",

@@ -73,6 +73,7 @@ declare namespace Prelude {
   /** The callbacks of a host call; calls/calls describes them. */
   interface Listener<Reply> {
     what: string;
+    target?: string;
     isBackground?: boolean;
     isSignal?: boolean;
     answered: (reply: Reply, replyJson: string) => void;

@@ -103,6 +103,8 @@ fn config() -> Config {
     config.net.rules = vec![
         rule("*.open.example"),
         rule("203.0.113.0/24"),
+        rule("tcp://*.open.example:5432"),
+        rule("tcp://203.0.113.0/24:6379"),
         NetRule {
             methods: vec!["GET".to_owned()],
             paths: vec!["/repos/a%2Fb".to_owned()],
@@ -135,6 +137,12 @@ fn config() -> Config {
         SecretConfig {
             aws4_key_id: Some("KEY_ID".to_owned()),
             ..secret("SIGNING_KEY")
+        },
+        SecretConfig {
+            source: SecretSource::Value(format!("postgres://app:{SECRET}@db.open.example").into()),
+            hosts: Vec::new(),
+            is_login: true,
+            ..secret("DB")
         },
     ];
     config

@@ -71,6 +71,8 @@ declare namespace Net {
     onData(bytes: Uint8Array): void;
     /** The input has ended, with an error code if the connection was reset. */
     onEnd(code: string | undefined): void;
+    /** A connection of the node has failed. */
+    onError?(error: Error): void;
     /** The peer has closed its end. Called even while input is paused. */
     onPeerClosed?(): void;
   }

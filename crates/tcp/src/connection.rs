@@ -17,9 +17,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 
 use crate::link::{Action, Command, Event, Link};
 use crate::locked;
-
-/// The messages with which clients of PostgreSQL and MySQL take their leave. No server answers them.
-const FAREWELLS: [&[u8]; 2] = [b"X\0\0\0\x04", b"\x01\0\0\0\x01"];
+use crate::messages::{ends_conversation, expects_answer};
 
 /// An open connection. Dropping it closes the socket.
 pub(crate) struct Connection {
@@ -43,6 +41,8 @@ struct State {
     attachment: u64,
     /// The time of the last write, if nothing has arrived since.
     unanswered_since: Option<Instant>,
+    /// Whether the client's last message tells the server to close the connection.
+    has_said_farewell: bool,
     has_masked: bool,
 }
 
@@ -76,6 +76,7 @@ impl Connection {
                 accepted: 0,
                 attachment: 0,
                 unanswered_since: None,
+                has_said_farewell: false,
                 has_masked: false,
             }),
         }
@@ -136,6 +137,7 @@ impl Connection {
             state.accepted += 1;
             // Without a permit the link has ended, which its last event says.
             if let Ok(permit) = permit {
+                state.has_said_farewell = ends_conversation(&action);
                 if expects_answer(&action) {
                     state.unanswered_since = Some(Instant::now());
                 }
@@ -218,13 +220,14 @@ impl Connection {
         since.map(|since| since.elapsed())
     }
 
+    /// Whether the client expects the connection to go on. After a single request, a server may close it as its answer.
+    pub fn is_in_conversation(&self) -> bool {
+        let state = locked(&self.state);
+        state.accepted > 1 && !state.has_said_farewell
+    }
+
     /// Whether a password was masked since the last call.
     pub fn take_masked(&self) -> bool {
         std::mem::take(&mut locked(&self.state).has_masked)
     }
-}
-
-/// Whether the action may have an effect, which only an answer can confirm.
-pub(crate) fn expects_answer(action: &Action) -> bool {
-    matches!(action, Action::Write(bytes) if !FAREWELLS.contains(&&bytes[..]))
 }

@@ -5,6 +5,7 @@
 //! * `target`: finds the server that code means, checks the rules and connects.
 //! * `link`: the tokio task that owns a socket; `tls`: handshakes on it.
 //! * `connection`: what the heap has seen of a link, and whether a write is unanswered.
+//! * `messages`: the farewells and heartbeats of clients, which are no writes.
 //! * `table`: the connections of one execution; `control`: its blocking calls; `relay`: its host calls.
 //! * `login`: logs in to PostgreSQL, MySQL and Redis for the code.
 //! * `warnings`: what callers are told about lost connections and unanswered writes.
@@ -13,6 +14,7 @@ mod connection;
 mod control;
 mod link;
 pub mod login;
+mod messages;
 mod relay;
 mod table;
 mod target;

@@ -14,8 +14,9 @@ use futures::future::BoxFuture;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::connection::{Attachment, Connection, expects_answer};
+use crate::connection::{Attachment, Connection};
 use crate::link::{Action, Event, Link};
+use crate::messages::expects_answer;
 use crate::table::{ConnectionTable, Entry};
 use crate::target::{Target, describe};
 use crate::tls::TlsOptions;
@@ -289,6 +290,9 @@ impl Relay<'_> {
             if was_usable && entry.has_write_in_doubt() {
                 let warning = warnings::broken_after_write(&self.to().to_string());
                 state.warnings.add(warning);
+            } else if was_usable && entry.has_written && self.connection.is_in_conversation() {
+                // Any input counts as an answer, but it may have answered only the first of several commands.
+                state.warnings.add(warnings::broken_in_use(self.to()));
             }
             entry.has_written = false;
         }

@@ -54,6 +54,13 @@ pub(crate) fn broken_after_write(name: &str) -> String {
     )
 }
 
+pub(crate) fn broken_in_use(to: &Destination) -> String {
+    format!(
+        "the connection to {to} broke during the run, with any open transaction. A command that had no complete answer \
+         may have taken effect, and twice if the driver sent it again: check before you repeat it"
+    )
+}
+
 pub(crate) fn unanswered(to: &Destination) -> String {
     format!(
         "{to} had not answered the last write when the run ended, so that write may or may not take effect: await \

@@ -3,6 +3,7 @@
 pub mod git_refs;
 pub mod host_calls;
 pub mod imports;
+pub mod logins;
 pub mod packs;
 pub mod token_deltas;
 pub mod worker_frames;
@@ -17,13 +18,14 @@ use worker_protocol::from_worker::Frame;
 use crate::Target;
 
 /// All targets.
-pub static ALL: [Target; 6] = [
+pub static ALL: [Target; 7] = [
     worker_frames::TARGET,
     host_calls::TARGET,
     imports::TARGET,
     packs::TARGET,
     token_deltas::TARGET,
     git_refs::TARGET,
+    logins::TARGET,
 ];
 
 /// The contents of the pack that the seeds refer to.

@@ -3,7 +3,6 @@
 import base64
 import gzip
 import http.server
-import json
 import re
 import socket
 import sys
@@ -28,24 +27,6 @@ ID_GENERATORS = {
     "@lukeed/uuid": 'require("@lukeed/uuid").v4',
     "@faker-js/faker": 'require("@faker-js/faker/locale/en").faker.string.uuid',
 }
-# An MCP server whose one tool reads the greeting of a TCP server.
-TCP_TOOL = """
-import json, socket, sys
-for message in map(json.loads, sys.stdin):
-    match message["method"]:
-        case "initialize":
-            info = {"name": "tcp", "version": "1"}
-            reply = {"result": {"protocolVersion": "2025-06-18", "capabilities": {"tools": {}}, "serverInfo": info}}
-        case "tools/list":
-            reply = {"result": {"tools": [{"name": "greeting", "inputSchema": {"type": "object"}}]}}
-        case "tools/call":
-            text = socket.create_connection(("127.0.0.1", message["params"]["arguments"]["port"])).recv(99).decode()
-            reply = {"result": {"content": [{"type": "text", "text": text}]}}
-        case _:
-            reply = {"error": {"code": -32601, "message": "unknown"}}
-    if "id" in message:
-        print(json.dumps({"jsonrpc": "2.0", "id": message["id"], **reply}), flush=True)
-"""
 
 
 class Api(http.server.BaseHTTPRequestHandler):
@@ -79,9 +60,7 @@ class PackageTests(TestCase):
         cls.addClassCleanup(server.shutdown)
         cls.port = server.server_port
         cls.url = f"http://127.0.0.1:{cls.port}"
-        servers = cls.temporary_directory() / "servers.json"
-        servers.write_text(json.dumps({"mcpServers": {"tcp": {"command": sys.executable, "args": ["-c", TCP_TOOL]}}}))
-        cls.node = cls.enterClassContext(package_node(f"--allow-net=127.0.0.1:{cls.port}", f"--mcp-servers={servers}"))
+        cls.node = cls.enterClassContext(package_node(f"--allow-net=127.0.0.1:{cls.port}"))
         cls.client = PinnedClient(cls.node.port)
 
     def result(self, code, **fields):
@@ -149,7 +128,7 @@ class PackageTests(TestCase):
         reply = self.client.run(code % "npm:nock@14.0.10", input=self.url)
         self.assertEqual((reply.get("result"), reply.get("warnings")), ("mock", None), reply)
 
-    def test_raw_tcp_is_told_to_use_a_tool(self):
+    def test_raw_tcp_is_told_which_entry_it_needs(self):
         options = f'{{ host: "127.0.0.1", port: {self.port} }}'
         for name, use in {
             "pg": f"new driver.Client({options}).connect()",
@@ -159,13 +138,7 @@ class PackageTests(TestCase):
             with self.subTest(name):
                 self.result(f'const driver = require("{name}")', session="tcp")
                 error = self.client.error(f"await {use}", session="tcp", timeout_ms=10_000)
-                self.assertRegex(explanation(error), "raw TCP.*MCP server")
-        with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as pool:
-            listener.settimeout(60)
-            greeting = pool.submit(self.result, f"await tools.tcp.greeting({{ port: {listener.getsockname()[1]} }})")
-            with listener.accept()[0] as connection:
-                connection.sendall(b"ready")
-            self.assertEqual(greeting.result(), "ready")
+                self.assertRegex(explanation(error), f"raw TCP.*--allow-net tcp://127.0.0.1:{self.port}")
 
     def test_fork_warns_exactly_when_ids_repeat(self):
         unique = ['require("uuid").v4', 'require("nanoid/non-secure").nanoid']

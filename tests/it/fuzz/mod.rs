@@ -2,7 +2,9 @@
 
 mod regressions;
 
-use mcp_v8_fuzz::targets::{git_refs, host_calls, imports, packs, token_deltas, worker_frames};
+use mcp_v8_fuzz::targets::{
+    git_refs, host_calls, imports, logins, packs, token_deltas, worker_frames,
+};
 use mcp_v8_fuzz::{Mutator, Target};
 
 use crate::support::repetitions;
@@ -59,6 +61,11 @@ fn packs_survive_mutations() {
 #[test]
 fn git_refs_survive_mutations() {
     run_mutations(&git_refs::TARGET, 2000);
+}
+
+#[test]
+fn logins_survive_mutations() {
+    run_mutations(&logins::TARGET, 1500);
 }
 
 #[test]

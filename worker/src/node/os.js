@@ -14,6 +14,7 @@ const loopback = {
   cidr: "127.0.0.1/8", address: "127.0.0.1", netmask: "255.0.0.0", family: "IPv4", mac: "00:00:00:00:00:00",
   internal: true,
 };
+const external = { ...loopback, cidr: "192.0.2.1/24", address: "192.0.2.1", netmask: "255.255.255.0", internal: false };
 
 const functions = {
   arch: () => (host.machine === "aarch64" ? "arm64" : "x64"),
@@ -29,7 +30,8 @@ const functions = {
   hostname: () => "localhost",
   loadavg: () => [0, 0, 0],
   machine: () => host.machine,
-  networkInterfaces: () => ({ lo: [{ ...loopback }] }),
+  // nodemailer concludes from this list whether IPv4 works.
+  networkInterfaces: () => ({ lo: [{ ...loopback }], ...(internal.features().tcp && { eth0: [{ ...external }] }) }),
   platform: () => "linux",
   release: () => "6.1.0",
   setPriority() {

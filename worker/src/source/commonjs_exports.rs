@@ -73,6 +73,25 @@ fn callee_name<'c>(callee: &'c Expression<'_>) -> &'c str {
     }
 }
 
+/// Returns whether a descriptor is not enumerable, and has a getter that does more than return a value. Importing would
+/// call it, and such getters typically warn of a deprecation.
+fn is_hidden_getter(descriptor: &Argument<'_>) -> bool {
+    let Argument::ObjectExpression(descriptor) = descriptor else {
+        return false;
+    };
+    let value_of = |key| {
+        let properties = descriptor.properties.iter();
+        let mut properties = properties.filter_map(ObjectPropertyKind::as_property);
+        let found = properties.find(|property| property.key.is_specific_static_name(key));
+        found.map(|property| &property.value)
+    };
+    let Some(Expression::FunctionExpression(getter)) = value_of("get") else {
+        return false;
+    };
+    let has_effects = getter.body.iter().any(|body| body.statements.len() > 1);
+    has_effects && value_of("enumerable").is_none()
+}
+
 impl Reader {
     /// Handles `module.exports = { a, "b": 1, ...require("c") }`.
     fn object(&mut self, object: &ObjectExpression<'_>) {
@@ -97,6 +116,7 @@ impl Reader {
         let object = arguments.next().and_then(Argument::as_expression);
         if let Some(Argument::StringLiteral(name)) = arguments.next()
             && object.is_some_and(is_exports)
+            && !arguments.next().is_some_and(is_hidden_getter)
         {
             self.exports.names.insert(name.value.to_string());
         }
@@ -212,6 +232,12 @@ mod tests {
                 "var _a = _interopRequireWildcard(require('a')); Object.keys(_a).forEach(function (key) {})",
                 "",
                 "a",
+            ),
+            (
+                "Object.defineProperty(exports, 'a', { get() { warn(); return a } }); \
+                 Object.defineProperty(exports, 'b', { get() { return b } })",
+                "b",
+                "",
             ),
             ("0 && (module.exports = { a, b })", "a,b", ""),
             ("if (true) { (function () { exports.a = 1 })() }", "a", ""),

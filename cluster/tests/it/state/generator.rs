@@ -14,7 +14,7 @@ use super::commands::{
     create_session, decide, failure, finish, fire, hash, id, inbox_message, package, pin_import,
     record_apply, register, step, up,
 };
-use super::{agents, contributors, history, templates};
+use super::{agents, connection_writes, contributors, history, templates};
 use crate::rng::SeededRng;
 
 /// The log indexes at which the prelude claims a session and assigns tasks. They serve as fences.
@@ -72,6 +72,7 @@ impl LogGenerator {
             _ => "",
         };
         let level = match &kind {
+            Kind::TaskCallsOut(command) if !command.connection.is_empty() => 13,
             Kind::ClaimClientCalls(_) | Kind::AnswerClientCall(_) => 10,
             Kind::TaskStep(step) if !step.client_calls.is_empty() => 10,
             Kind::PinImport(_)
@@ -460,6 +461,7 @@ pub fn prelude() -> Vec<Kind> {
         Kind::TaskStep(client_calls::offer(1)),
         client_calls::claim("a", 2),
         client_calls::answer("a", offered),
+        connection_writes::write_to("TCP db:5432", APPROVALS_ASSIGNED),
     ]);
     commands
 }

@@ -9,6 +9,7 @@ pub mod commands;
 mod commit_blobs;
 mod compaction;
 mod compute;
+mod connection_writes;
 mod contributors;
 mod engines;
 mod erasure;

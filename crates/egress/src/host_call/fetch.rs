@@ -14,7 +14,6 @@ use crate::CallLogEntry;
 use crate::net::OutgoingRequest;
 use crate::policy::Policy;
 
-const DESCRIPTION_CHARS_MAX: usize = 256;
 /// 502, 503 and 504 usually mean an outage, so a request is retried through them until it is this old.
 const OUTAGE_MS_MAX: u64 = 600_000;
 
@@ -41,7 +40,7 @@ impl HostCall for Fetch {
         let path = &url[Position::BeforePath..Position::AfterPath];
         let what = format!("{method} {}://{host}{path}", url.scheme());
         Some(Effect {
-            what: what.chars().take(DESCRIPTION_CHARS_MAX).collect(),
+            what: what.chars().take(super::DESCRIPTION_CHARS_MAX).collect(),
             is_idempotent: method.is_idempotent(),
             is_allowed: policy.permit(&to, method.as_str(), url.path()).is_ok(),
             rule,

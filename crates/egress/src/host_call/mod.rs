@@ -20,6 +20,9 @@ pub use self::provided::Operations;
 use crate::policy::Policy;
 use crate::{CallContext, CallLogEntry, Egress, Exchange};
 
+/// Maximum length of [`Effect::what`].
+const DESCRIPTION_CHARS_MAX: usize = 256;
+
 /// One kind of host call. `request` is always the script's JSON request, which may be malformed.
 pub trait HostCall: Send + Sync {
     /// The side effects that the call may have. Returns `None` only if the call is known to be safe to repeat.
@@ -133,7 +136,7 @@ impl Effect {
     /// A call that may be sent, and that only a person may repeat.
     pub fn unrepeatable(what: &str) -> Self {
         Self {
-            what: what.to_owned(),
+            what: what.chars().take(DESCRIPTION_CHARS_MAX).collect(),
             is_idempotent: false,
             is_allowed: true,
             rule: Effects::default(),

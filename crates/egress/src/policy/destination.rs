@@ -43,13 +43,13 @@ impl Destination {
 
     /// Returns the destination of a TCP connection, or `None` for an invalid host or port.
     pub fn tcp(host: &str, port: u16) -> Option<Self> {
-        const NAME_BYTES_MAX: usize = 254;
+        const NAME_BYTES_MAX: usize = 253;
         let host = match host.parse() {
             Ok(address) => Host::Ipv6(address),
-            Err(_) if host.len() > NAME_BYTES_MAX => return None,
             Err(_) => host_name(host)?,
         };
-        (port > 0).then_some(Self {
+        let is_too_long = matches!(&host, Host::Domain(name) if name.len() > NAME_BYTES_MAX);
+        (port > 0 && !is_too_long).then_some(Self {
             // This selects the proxy for HTTPS, which is the one that tunnels.
             is_secure: true,
             host,

@@ -56,6 +56,47 @@ fn listed(hosts: &[&str]) -> Vec<String> {
 }
 
 #[test]
+fn tcp_entries_and_http_entries_allow_only_their_own_kind() {
+    let connect = |policy: &Policy, host, port| {
+        policy.permit_tcp(&Destination::tcp(host, port).expect("a valid host"))
+    };
+    for (hosts, host, port, is_allowed) in [
+        ("tcp://db.test:5432", "DB.test.", 5432, true),
+        ("tcp://db.test:5432", "db.test", 5433, false),
+        ("tcp://*.test:5432", "db.test", 5432, true),
+        ("tcp://10.0.0.0/8:5432", "::ffff:10.0.0.1", 5432, true),
+        ("tcp://public:5432", "10.0.0.1", 5432, false),
+        ("tcp://public:80", "169.254.169.254", 80, false),
+        ("db.test,db.test:5432,*.test,public", "db.test", 5432, false),
+        ("10.0.0.0/8,localhost", "10.0.0.1", 5432, false),
+    ] {
+        let outcome = connect(&allowing(hosts), host, port);
+        assert_eq!(outcome.is_ok(), is_allowed, "{hosts}: {host}:{port}");
+        if let Err(failure) = outcome {
+            assert!(failure.message.contains("tcp://"), "{}", failure.message);
+        }
+    }
+    let node = allowing("tcp://db.test:443");
+    for url in ["https://db.test", "wss://db.test", "http://db.test:443"] {
+        refusal(&node, url);
+    }
+    for (hosts, is_allowed) in [
+        (&["tcp://db.test:443"][..], true),
+        (&["db.test", "public"], false),
+        (&[], false),
+    ] {
+        let narrowed = node.narrowed(&listed(hosts)).expect("a valid list");
+        assert_eq!(connect(&narrowed, "db.test", 443).is_ok(), is_allowed);
+    }
+}
+
+#[test]
+fn a_tcp_host_name_is_bounded_in_its_encoded_form() {
+    assert!(Destination::tcp(&"ü.".repeat(20), 1).is_some());
+    assert!(Destination::tcp(&"ü.".repeat(80), 1).is_none());
+}
+
+#[test]
 fn allows_url_with_matching_host() {
     let table = [
         ("", "https://example.com", false),

@@ -233,9 +233,9 @@ mod tests {
                 "s/cret",
             ),
             (
-                "postgresql+psycopg://db:6543/shop?user=a%40b&password=secret&channel_binding=require",
+                "postgresql+psycopg://db:6543/shop?user=a%40b&password=hunter2&channel_binding=require",
                 "postgresql://a%40b@db.invalid:6543/shop",
-                "secret",
+                "hunter2",
             ),
             (
                 "mysql://root:p@ss@10.0.0.1/shop?ssl-mode=REQUIRED",
@@ -243,9 +243,9 @@ mod tests {
                 "p@ss",
             ),
             (
-                "rediss://app:secret@[::1]:6380/2",
+                "rediss://app:hunter2@[::1]:6380/2",
                 "redis://db.invalid:6380/2",
-                "secret",
+                "hunter2",
             ),
         ] {
             let url = DatabaseUrl::parse(text).expect(text);

@@ -14,6 +14,7 @@ use runs::workspace::RunFileRequest;
 use serde_json::Value;
 use stored_data::blobs::{Pack, PackEncoding};
 use supervisor::CallMessage;
+use tcp::ConnectionTable;
 use tokio::sync::mpsc;
 use worker_protocol::from_worker::Frame;
 use worker_protocol::{Call, FromWorker, Operation, Topic, to_worker};
@@ -39,33 +40,39 @@ static TOOLS: LazyLock<Arc<ClientTools>> = LazyLock::new(|| Arc::new(seeds::tool
 static JOURNAL: LazyLock<StoredJournal> =
     LazyLock::new(|| StoredJournal::decode(&journal(), 1 << 20).expect("a valid journal"));
 
-fn call_context() -> CallContext {
+/// A run's context, and its table of TCP connections.
+fn call_context() -> (CallContext, Arc<ConnectionTable>) {
+    let policy = FIXTURE.egress.policy(std::iter::empty());
+    let policy = policy.expect("there is no host list to reject");
+    let connections = Arc::new(ConnectionTable::new(
+        FIXTURE.egress.clone(),
+        Arc::clone(&policy),
+    ));
     let mut operations = Operations::default();
+    operations.insert(Operation::Tcp, Arc::clone(&connections) as _);
     operations.insert(
         Operation::Tool,
         tool_calls(FIXTURE.servers.clone(), Arc::clone(&TOOLS)),
     );
-    CallContext {
+    let context = CallContext {
         principal: Default::default(),
         owner: Default::default(),
-        policy: FIXTURE
-            .egress
-            .policy(std::iter::empty())
-            .expect("there is no host list to reject"),
+        policy,
         call_log: Arc::default(),
         before_calls: None,
         lease: Default::default(),
         may_call: None,
         journal: Some(FIXTURE.egress.new_journal()),
         operations,
-    }
+    };
+    (context, connections)
 }
 
 async fn check(input: &[u8]) -> bool {
     let Ok(frames) = Frames::decode(input) else {
         return false;
     };
-    let context = call_context();
+    let (context, connections) = call_context();
     let (_, workspace) = FIXTURE.workspace(RunFileRequest::default());
     workspace.supply_pack(Pack::new(PACK_CONTENTS, PackEncoding::Plain));
     let commands = CommandReplayer::new(&JOURNAL);
@@ -93,6 +100,11 @@ async fn check(input: &[u8]) -> bool {
             Frame::Close(close) => {
                 unanswered.retain(|id| *id != close.id);
                 CallMessage::Close(close)
+            }
+            Frame::Question(call) if call.topic() == Topic::Tcp => {
+                let (reply, _) = Box::pin(connections.answer(&call.request)).await;
+                is_accepted &= check_reply(&reply.to_string());
+                continue;
             }
             Frame::Question(call) => {
                 let result = match call.topic() {

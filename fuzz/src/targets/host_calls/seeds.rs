@@ -145,8 +145,27 @@ fn mount_frames() -> Vec<Frame> {
     ]
 }
 
+fn connection_frames(host: &str, port: u16) -> Vec<Frame> {
+    let address = json!({"host": host, "port": port});
+    let mut frames = vec![call(Operation::Tcp, &json!({"id": 2, "connect": address}))];
+    for request in [
+        json!({"route": address}),
+        json!({"resume": {"token": "t", "connections": [{"id": 1, "name": host, "is_in_doubt": true}]}}),
+        json!({"leave": {"is_end": true, "connections": [{"id": 2, "sent": 1, "received": 0}]}}),
+        json!({"close": {"id": 2, "is_interrupted": true}}),
+    ] {
+        frames.push(blocking_call(Topic::Tcp, &request));
+    }
+    frames
+}
+
 pub(super) fn all() -> Vec<Vec<u8>> {
-    let mut runs = vec![command_frames(), mount_frames()];
+    let mut runs = vec![
+        command_frames(),
+        mount_frames(),
+        connection_frames("db.secret.invalid", 5432),
+        connection_frames("203.0.113.7", 6379),
+    ];
     for request in fetches() {
         runs.push(vec![call(Operation::Fetch, &request)]);
     }

@@ -46,6 +46,7 @@ fn denies_by_default_and_help_matches_limits() {
         ("net-redirects-max", limits.redirects_max.into()),
         ("net-header-kb", number(limits.header_bytes_max) >> 10),
         ("net-connect-secs", limits.connect_timeout.as_secs()),
+        ("tcp-idle-secs", limits.tcp_idle.as_secs()),
         (
             "replies-kept-mb",
             number(limits.replies_kept_bytes_max) >> 20,
@@ -196,6 +197,26 @@ fn errors_name_location_and_remedy() {
         (
             "[secrets.A]\nvalue = \"x\"\nhosts = [\"a.test\"]\nsign = \"aws4\"\nkey_id = \"AKIA\"",
             "`key_id` of [secrets.A] does not name a secret",
+        ),
+        (
+            "[net.a]\nhosts = [\"tcp://a.test:1\"]\nmethods = [\"GET\"]",
+            "[net.a] combines `methods` with tcp://a.test:1",
+        ),
+        (
+            "[net.a]\nhosts = [\"a.test\", \"tcp://a.test:1\"]\napprove = true",
+            "combines `approve`",
+        ),
+        (
+            "[secrets.A]\nvalue = \"x\"\nhosts = [\"tcp://a.test:1\"]",
+            "set `login = true`",
+        ),
+        (
+            "[secrets.A]\nvalue = \"x\"\nlogin = true\nhosts = [\"a.test\"]",
+            "combines `login = true` with `hosts`",
+        ),
+        (
+            "[secrets.A]\nvalue = \"x\"\nlogin = true\n[secrets.a]\nvalue = \"x\"\nlogin = true",
+            "by more than case",
         ),
     ];
     for (text, expected) in table {

@@ -97,11 +97,12 @@ def patch_ssl(module: Any) -> None:
         if context.check_hostname and not server_hostname:
             raise ValueError("check_hostname requires server_hostname")
         timeout = sock.gettimeout()
+        stream = sockets.streams.pop(sock, None)
         secure = create(sock, False, False, suppress_ragged_eofs, context._encode_hostname(server_hostname), context, session)
         secure.settimeout(timeout)
         secure.do_handshake_on_connect = do_handshake_on_connect
-        if sock in sockets.streams:
-            sockets.streams[secure] = sockets.streams.pop(sock)
+        if stream is not None:
+            sockets.streams[secure] = stream
             if do_handshake_on_connect:
                 secure.do_handshake()
         return secure
@@ -125,7 +126,10 @@ def patch_ssl(module: Any) -> None:
 
         def call(sock: Any, *args: object, **options: object) -> object:
             do_handshake(sock)
-            return method(sock, *args, **options)
+            try:
+                return method(sock, *args, **options)
+            except BlockingIOError:
+                raise module.SSLWantReadError(module.SSL_ERROR_WANT_READ, "The operation did not complete (read)") from None
 
         return call
 

@@ -21,7 +21,7 @@ def _stream_of(file: Any) -> Stream | None:
 
 def _wait_for_input(waiting: list[Stream], timeout: float | None) -> None:
     deadline = None if timeout is None else time.monotonic() + timeout
-    while not any([stream.poll() if timeout == 0 else stream.is_readable() for stream in waiting]):
+    while not any(stream.poll() if timeout == 0 else stream.is_readable() for stream in waiting):
         left = None if deadline is None else deadline - time.monotonic()
         if left is not None and left <= 0:
             return
@@ -74,8 +74,8 @@ class Poll:
             return self._native.poll(timeout)
         wanted = [[descriptor for descriptor, mask in self._masks.items() if mask & flag] for flag in (select.POLLIN, select.POLLOUT)]
         readable, writable, _ = select_files(wanted[0], wanted[1], [], None if timeout is None or timeout < 0 else timeout / 1000)
-        events = [(descriptor, (descriptor in readable) * select.POLLIN | (descriptor in writable) * select.POLLOUT) for descriptor in self._masks]
-        return [(descriptor, event) for descriptor, event in events if event]
+        events = [(file, (file in readable) * select.POLLIN | (file in writable) * select.POLLOUT) for file in self._masks]
+        return [(file, event) for file, event in events if event]
 
 
 def install() -> None:

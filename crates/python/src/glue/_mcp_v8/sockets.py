@@ -63,9 +63,8 @@ class Stream:
         return self.is_readable()
 
     def read(self, size: int, timeout: float | None, flags: int) -> memoryview:
-        if timeout == 0 or flags & getattr(socket, "MSG_DONTWAIT", 0):
-            if not self.poll():
-                raise BlockingIOError(errno.EAGAIN, os.strerror(errno.EAGAIN))
+        if (timeout == 0 or flags & getattr(socket, "MSG_DONTWAIT", 0)) and not self.poll():
+            raise BlockingIOError(errno.EAGAIN, os.strerror(errno.EAGAIN))
         while not self.is_readable():
             self.wait("readable", timeout)
         if not self.unread:
@@ -89,6 +88,8 @@ class Stream:
 
 
 streams: WeakKeyDictionary[socket.socket, Stream] = WeakKeyDictionary()
+# The connections of descriptors that `detach` has returned, until a socket adopts them.
+_detached: dict[int, Stream] = {}
 _options: WeakKeyDictionary[socket.socket, dict[tuple[int, int], object]] = WeakKeyDictionary()
 
 
@@ -211,17 +212,36 @@ def getsockopt(sock: socket.socket, level: int, option: int, _length: int = 0) -
 
 
 def patch_socket(module: Any) -> None:
-    real_close = module.socket._real_close
+    real_close, real_detach = module.socket._real_close, module.socket.detach
+    real_dup, real_initialize = module.socket.dup, module.socket.__init__
 
     def close_stream(sock: socket.socket, *args: object) -> None:
-        if (stream := streams.pop(sock, None)) is not None:
+        if (stream := streams.pop(sock, None)) is not None and stream not in (*streams.values(), *_detached.values()):
             stream.handle.close()
         real_close(sock, *args)
+
+    def detach(sock: socket.socket) -> int:
+        descriptor: int = real_detach(sock)
+        if (stream := streams.pop(sock, None)) is not None:
+            _detached[descriptor] = stream
+        return descriptor
+
+    def initialize(sock: socket.socket, *args: object, **options: object) -> None:
+        real_initialize(sock, *args, **options)
+        if (stream := _detached.pop(sock.fileno(), None)) is not None:
+            streams[sock] = stream
+
+    def dup(sock: socket.socket) -> socket.socket:
+        copy: socket.socket = real_dup(sock)
+        if sock in streams:
+            streams[copy] = streams[sock]
+        return copy
 
     methods: list[Callable[..., object]] = [connect, connect_ex, recv, recv_into, send, sendall, shutdown, setsockopt, getsockopt]
     for method in methods:
         setattr(module.socket, method.__name__, method)
     module.socket._real_close = close_stream
+    module.socket.detach, module.socket.dup, module.socket.__init__ = detach, dup, initialize
     module.socket.recvfrom = lambda sock, *args: (recv(sock, *args), None)
     module.socket.sendfile = module.socket._sendfile_use_send
     module.socket.getpeername = lambda sock: stream_of(sock).address

@@ -1,5 +1,6 @@
 """Defaults with which SQLAlchemy, and so `pandas.read_sql`, works with a plain database URL."""
 
+from contextlib import suppress
 from functools import wraps
 from typing import Any
 
@@ -15,6 +16,16 @@ DEFAULT_DIALECTS = {
 def patch_dialects(module: Any) -> None:
     for name, path in DEFAULT_DIALECTS.items():
         module.registry.register(name, path, "dialect")
+
+
+def patch_pg8000_dialect(module: Any) -> None:
+    """pg8000 fails to close a lost connection, and the pool would log that with a traceback."""
+
+    def close(dialect: Any, connection: Any) -> None:
+        with suppress(dialect.loaded_dbapi.InterfaceError):
+            connection.close()
+
+    module.PGDialect_pg8000.do_close = close
 
 
 def patch_create_engine(module: Any) -> None:

@@ -21,6 +21,13 @@ pub(in crate::run) enum Holder {
     Task(String),
 }
 
+/// What a deposit does to connections that its holder already has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Rival {
+    Replace,
+    Keep,
+}
+
 /// What must stay the same for a holder to keep its connections. A session's fence does not qualify, because the end of
 /// a durable program changes that too.
 #[derive(Clone, PartialEq, Eq)]
@@ -90,16 +97,42 @@ impl ConnectionKeeper {
             .contains_key(&Holder::Session(*session))
     }
 
-    /// Replaces the holder's connections.
+    /// Keeps a finished program's connections for its session, unless a run has overtaken the program. Such a run can
+    /// also commit right now, so its connections are never replaced.
+    pub(super) async fn hand_over(
+        self: &Arc<Self>,
+        task: &str,
+        session: SessionId,
+        connections: KeptConnections,
+    ) -> Deposit {
+        if self.is_overtaken(task, session).await != Some(false) {
+            return Deposit::default();
+        }
+        self.deposit(Holder::Session(session), connections, Rival::Keep)
+            .await
+    }
+
+    async fn is_overtaken(&self, task: &str, session: SessionId) -> Option<bool> {
+        let state = self.cluster.as_ref()?.state();
+        let program = state.task(task).await.ok()??.program;
+        let heap = state.session(&session.0).await.ok()??.heap_id;
+        Some(program.is_some_and(|program| program.session_heap != heap))
+    }
+
+    /// Keeps connections for the holder's next execution.
     pub(super) async fn deposit(
         self: &Arc<Self>,
         holder: Holder,
         connections: KeptConnections,
+        rival: Rival,
     ) -> Deposit {
         let Some(tenure) = self.tenure(&holder).await else {
             return Deposit::default();
         };
         let mut registry = self.registry();
+        if rival == Rival::Keep && registry.entries.contains_key(&holder) {
+            return Deposit::default();
+        }
         registry.last_number += 1;
         let number = registry.last_number;
         let entry = Entry {

@@ -14,6 +14,7 @@ use tcp::ConnectionTable;
 use worker_protocol::Operation;
 
 pub(super) use self::keeper::{ConnectionKeeper, Deposit, Holder};
+use self::keeper::Rival;
 use super::runs::Inner;
 use super::{RunFeatures, RunScope};
 
@@ -85,7 +86,7 @@ impl RunConnections {
     /// start as soon as that is done, and confirm the deposit after it.
     pub async fn keep_for(&self, holder: Holder) -> Deposit {
         match self.table.take_kept(&self.owner) {
-            Some(kept) => Box::pin(self.keeper.deposit(holder, kept)).await,
+            Some(kept) => Box::pin(self.keeper.deposit(holder, kept, Rival::Replace)).await,
             None => Deposit::default(),
         }
     }
@@ -95,6 +96,17 @@ impl RunConnections {
         match origin {
             Some(Scope::Session(id)) => self.keep_for(Holder::Session(id)).await,
             _ => Deposit::default(),
+        }
+    }
+
+    /// Like [`Self::keep_for_session`], at the end of a durable program, whose session may have moved on without it.
+    pub async fn keep_after_program(&self, origin: Option<Scope>, task: &str) -> Deposit {
+        let Some(Scope::Session(session)) = origin else {
+            return Deposit::default();
+        };
+        match self.table.take_kept(&self.owner) {
+            Some(kept) => Box::pin(self.keeper.hand_over(task, session, kept)).await,
+            None => Deposit::default(),
         }
     }
 }

@@ -56,13 +56,11 @@ impl Program<'_> {
         let Some(attempt) = attempt else {
             return Ok(reply.into());
         };
-        let mut continued_session = record.context.origin;
         if let Some(Scope::Session(session)) = record.context.origin {
             let overtaken = self
                 .sessions
                 .overtaken_by(session, &self.inbox.task.id)
                 .await?;
-            continued_session.take_if(|_| overtaken.warning().is_some());
             reply.warnings.extend(overtaken.warning());
         }
         let (packs, _references) = workspace.store_packs(&record.owner).await?;
@@ -91,7 +89,9 @@ impl Program<'_> {
             )
         };
         let connections = &record.context.connections;
-        let deposit = connections.keep_for_session(continued_session).await;
+        let deposit = connections
+            .keep_after_program(record.context.origin, &self.inbox.task.id)
+            .await;
         match attempt
             .commit(stored.to_commit(packs), &mut on_unknown)
             .boxed()

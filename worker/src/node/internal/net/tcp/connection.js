@@ -28,6 +28,11 @@ const guarded = (callback) => {
   }
 };
 
+/** Recognises MongoDB's outstanding `hello`, as crates/tcp/src/messages.rs does. @param {Uint8Array} bytes */
+const isHeartbeat = (bytes) =>
+  bytes.length <= 512 && bytes[12] === 0xdd && bytes[13] === 0x07 && bytes[18] === 1 &&
+  String.fromCharCode(...bytes).includes("maxAwaitTimeMS\0");
+
 class TcpConnection {
   id = ++lastId;
   /** The real host and port, once the node has connected. */
@@ -243,7 +248,7 @@ class TcpConnection {
       target: `TCP ${this.name}`,
       isBackground: true,
       answered: (reply) => guarded(() => this.#answered(reply)),
-      came: (piece, end) => guarded(() => this.#came(piece, end)),
+      came: (piece, end) => guarded(() => this.#came(piece, /** @type {{ error?: Net.Failure } | undefined} */ (end))),
       wanted: () => guarded(() => this.#wanted()),
       ended: (reason) => guarded(() => this.#answered({ reason })),
     });
@@ -345,7 +350,7 @@ class TcpConnection {
       this.#isHandshaking = next.startsWith('{"tls"');
     } else {
       this.#inFlight = next.take(PIECE_BYTES_MAX);
-      this.isUnanswered = true;
+      if (!isHeartbeat(this.#inFlight)) this.isUnanswered = true;
     }
     if (typeof next === "string" || next.length === 0) this.#outbox.shift();
     this.#isWanted = false;

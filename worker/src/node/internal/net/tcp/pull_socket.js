@@ -28,12 +28,12 @@ class PullSocket {
       this.error = error;
       this.#hasEnded = true;
     });
-    this.#connection = new TcpConnection(hostname, port, (error) => {
+    this.#connection = new TcpConnection(hostname, port, (/** @type {Error | undefined} */ error) => {
       if (error === undefined) this.#update(() => (this.#isConnected = true));
       else end(error);
     });
     this.#connection.attach({
-      onData: (bytes) => this.#update(() => {
+      onData: (/** @type {Uint8Array} */ bytes) => this.#update(() => {
         this.#input = bytes;
         this.#connection.pause();
       }),
@@ -72,7 +72,7 @@ class PullSocket {
   startTls(json) {
     const { verifies, checks_name: checksName, servername, ...options } = JSON.parse(json);
     const hostname = nameOf(servername ?? this.#hostname);
-    this.#connection.startTls({ ...options, servername: hostname }, (session) => {
+    this.#connection.startTls({ ...options, servername: hostname }, (/** @type {Net.TlsSession} */ session) => {
       const error = verifies ? verify(session, hostname, checksName ? undefined : () => undefined) : undefined;
       if (error === undefined) this.#update(() => (this.#session = session));
       else this.#connection.fail(Object.assign(new Error(error.message), { code: "certificate_rejected" }));

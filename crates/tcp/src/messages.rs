@@ -1,0 +1,35 @@
+//! Recognises the few messages of clients that the rules for unanswered writes would misjudge.
+
+use crate::link::Action;
+
+/// The messages with which clients of PostgreSQL and MySQL take their leave. No server answers them.
+const FAREWELLS: [&[u8]; 2] = [b"X\0\0\0\x04", b"\x01\0\0\0\x01"];
+/// How the last command of SMTP, Redis and other text protocols ends.
+const QUIT: &[u8] = b"quit\r\n";
+/// Bytes 12 to 20 of a MongoDB message: `OP_MSG`, with only the flag `exhaustAllowed`.
+const STREAMING_REQUEST: &[u8] = b"\xdd\x07\0\0\0\0\x01\0";
+const HEARTBEAT_BYTES_MAX: usize = 512;
+
+/// Whether the action may have an effect, which only an answer can confirm.
+pub(crate) fn expects_answer(action: &Action) -> bool {
+    matches!(action, Action::Write(bytes) if !FAREWELLS.contains(&&bytes[..]) && !is_heartbeat(bytes))
+}
+
+/// Whether the server is expected to close the connection after this action.
+pub(crate) fn ends_conversation(action: &Action) -> bool {
+    match action {
+        Action::Shutdown => true,
+        Action::StartTls(_) => false,
+        Action::Write(bytes) => {
+            let end = &bytes[bytes.len().saturating_sub(QUIT.len())..];
+            FAREWELLS.contains(&&bytes[..]) || end.eq_ignore_ascii_case(QUIT)
+        }
+    }
+}
+
+/// A MongoDB driver always has one `hello` outstanding, which the server answers only after seconds.
+fn is_heartbeat(bytes: &[u8]) -> bool {
+    bytes.len() <= HEARTBEAT_BYTES_MAX
+        && bytes.get(12..20) == Some(STREAMING_REQUEST)
+        && memchr::memmem::find(bytes, b"maxAwaitTimeMS\0").is_some()
+}

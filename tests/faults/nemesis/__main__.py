@@ -62,6 +62,7 @@ def argument_parser() -> argparse.ArgumentParser:
     add("--time-scale", type=float, default=1, metavar="FACTOR", help="multiply all time limits, for a slow machine or build")
     add("--rate-scale", type=float, default=1, metavar="FACTOR", help="multiply the request rates")
     add("--local-reads", action="store_true", help="read tags with ?local=true, which should cause stale reads")
+    add("--safe-rows", action="store_true", help="declare the database of `rows` safe, which should cause repeated rows")
     add("--keep", type=Path, metavar="DIRECTORY", help="save the logs and the history")
     add("--operator", action="store_true", help="perform routine maintenance instead of the faults, workloads and scenarios")
     add("--production", action="store_true", help="use SeaweedFS, mutual TLS and nginx, and inject their faults; needs --operator")
@@ -81,6 +82,9 @@ def main() -> None:
     available = list(PRODUCTION_OPERATIONS if arguments["production"] else OPERATIONS)
     if arguments["operations"] is None:
         arguments["operations"] = available
+    if arguments["mixed_with"]:
+        # Releases up to 0.6.0 do not start with a tcp:// entry.
+        arguments["workloads"] = [name for name in arguments["workloads"] if name != "rows"]
     options = Options(**arguments)
     if not options.operator and (options.production or options.once or options.upgrade_from or options.operations != available):
         parser.error("--production, --operations, --once and --upgrade-from need --operator")

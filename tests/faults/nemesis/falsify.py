@@ -8,6 +8,7 @@ from .maintenance.checks import STATELESS
 from .report import category, find_anomalies
 from .workloads.agents import INTERRUPTED, AgentState
 from .workloads.projects import Snapshot, original_text
+from .workloads.rows import IN_DOUBT, RESUMED
 
 
 def edited(path: str, *authors: str) -> str:
@@ -66,6 +67,17 @@ def valid_history() -> dict[str, Operation]:
     add("conflict", "apply", "j", "second", outcome="refused")
     add("undo", "undo", "j", "first", outcome="refused")
     add("project", "final-project", "j", result=snapshot())
+    add("insertions", "rows-ended", "r", ["the connection was lost"], [["r", 0, 0], ["r", 1, 0]])
+    add("rows", "rows-stored", "r", result=[[0, 0], [1, 0]])
+    add("again", "rows-answer", "asked", "again")
+    add("asked task", "rows-ended", "asked", [RESUMED], [["asked", 0, 0]])
+    add("asked rows", "rows-stored", "asked", result=[[0, 0], [0, 0]])
+    add("resumed task", "rows-ended", "resumed", [RESUMED], [["resumed", 0, 0]])
+    add("resumed rows", "rows-stored", "resumed", result=[[0, 0], [0, 0]])
+    add("retrying run", "rows-ended", "retried", [IN_DOUBT], [["retried", 0, 1]])
+    add("retried rows", "rows-stored", "retried", result=[[0, 0], [0, 1]])
+    add("interrupted run", "rows-ended", "interrupted", ["run_interrupted"])
+    add("interrupted rows", "rows-stored", "interrupted", result=[[0, 0]])
     return history | valid_maintenance_history()
 
 
@@ -162,6 +174,16 @@ PLANTED_ERRORS: list[tuple[str, str, Json]] = [
     ("partial apply", "project", {"result": snapshot(a=edited("a"))}),
     ("lost save", "project", {"result": snapshot(b=edited("b", "first"))}),
     ("leftover files", "project", {"result": replace(snapshot(), leftovers=[".mcp-v8-apply-1"])}),
+    ("lost row", "rows", {"result": [[0, 0]]}),
+    ("repeated row", "rows", {"result": [[0, 0], [1, 0], [1, 0]]}),
+    ("repeated row", "asked rows", {"result": [[0, 0], [0, 0], [0, 0]]}),
+    ("repeated row", "again", {"value": "failed"}),
+    ("repeated row", "again", {"outcome": "refused"}),
+    ("repeated row", "resumed task", {"value": [IN_DOUBT]}),
+    ("repeated row", "interrupted rows", {"result": [[0, 0], [0, 0]]}),
+    ("silent retry", "retrying run", {"value": ["the connection was lost"]}),
+    ("foreign reply", "insertions", {"result": [["other", 0, 0]]}),
+    ("failed insertion", "interrupted run", {"value": ["timeout"]}),
     ("repeated POST", "replay", {"kind": "post"}),
     ("repeated POST", "allowed repeat", {"repeat": None}),
     ("repeated POST", "repeatable run", {"value": 99}),

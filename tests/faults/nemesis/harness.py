@@ -21,6 +21,7 @@ from .workloads.files import Files
 from .workloads.lists import Commands, Lists
 from .workloads.programs import Programs
 from .workloads.projects import Projects
+from .workloads.rows import Rows
 from .workloads.tags import Tags
 
 WORKLOADS: dict[str, Callable[[Cluster, History], Workload]] = {
@@ -32,6 +33,7 @@ WORKLOADS: dict[str, Callable[[Cluster, History], Workload]] = {
     "approvals": Approvals,
     "agents": Agents,
     "projects": Projects,
+    "rows": Rows,
 }
 # A scenario is a method of a workload. It aims one fault at a moment that random faults rarely hit.
 SCENARIOS: dict[str, tuple[str, Callable[[Any, str, Node, Random], None]]] = {

@@ -160,6 +160,8 @@ class Cluster(contextlib.ExitStack):
             "MCP_V8_VERIFY_STATES": os.environ.get("MCP_V8_VERIFY_STATES", "false"),
         }
         self.admin_environment: dict[str, str] = {}
+        # Workloads add their tables to the configuration file before the nodes start.
+        self.workload_tables = ""
 
     def configuration(self) -> str:
         def server(name: str) -> str:
@@ -200,7 +202,7 @@ class Cluster(contextlib.ExitStack):
         self.directory.chmod(0o755)
         self.projects.mkdir()
         self.tools.mkdir()
-        self.config_path.write_text(self.configuration())
+        self.config_path.write_text(self.configuration() + self.workload_tables)
         stand_in = str(ROOT / "tests/harness/model_server/standin.py")
         self.launch([sys.executable, stand_in, "--host", self.model.address, "--port", str(MODEL_PORT), "--no-bodies"], "model")
         for node in self.all_nodes():

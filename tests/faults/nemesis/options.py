@@ -22,6 +22,7 @@ class Options:
     time_scale: float
     rate_scale: float
     local_reads: bool
+    safe_rows: bool
     keep: Path | None
     operator: bool
     production: bool

@@ -12,9 +12,9 @@ from .availability import FaultWindow, gaps_secs, recovery_secs
 from .history import History
 from .maintenance import checks
 from .timing import LivenessError, now
-from .workloads import agents, approvals, files, lists, programs, projects, tags
+from .workloads import agents, approvals, files, lists, programs, projects, rows, tags
 
-CHECKERS = (tags.check, lists.check, files.check, programs.check, approvals.check, agents.check, projects.check, checks.check)
+CHECKERS = (tags.check, lists.check, files.check, programs.check, approvals.check, agents.check, projects.check, rows.check, checks.check)
 UNEXPECTED_CODES = ("internal", "heap_damaged", "script_error", "command_failed", "worker_crashed", "idempotency_conflict")
 EXAMPLES_MAX = 4
 

@@ -17,7 +17,9 @@ OPEN = """
     }
 """
 # The timer lets a resumed task learn that its WebSocket has closed.
-SEND = f'await sleep(100); {OPEN} socket.send(input.name); await once(socket, "message"); await fetch(input.gate); socket.close(); "done"'
+MESSAGE = f'await sleep(100); {OPEN} socket.send(input.name); await once(socket, "message");'
+CLOSE = 'socket.close(); await once(socket, "close");'
+SEND = f'{MESSAGE} await fetch(input.gate); {CLOSE} "done"'
 AFTER_STEP = POOL + STEP + INSERT + GATE
 # For each case: the rule, the code that prepares its session if it has one, and the code that is interrupted.
 TASKS = {
@@ -37,6 +39,8 @@ TASKS = {
     ),
     **{f"WebSocket {rule}": (rule, None, OPEN + STEP + SEND) for rule in RULES},
     "WebSocket after the step": ("default", None, STEP + SEND),
+    "WebSocket without a step": ("reject", None, SEND),
+    "closed WebSocket": ("default", None, MESSAGE + CLOSE + GATE),
 }
 RUNS = {
     "stateless run": ("default", None, POOL + INSERT + GATE),
@@ -183,7 +187,7 @@ class Tasks(CrashTest):
 
 class WebSockets(CrashTest):
     def test_a_resumed_task_warns_that_it_may_repeat_messages(self):
-        for label in "WebSocket default", "WebSocket again", "WebSocket after the step":
+        for label in "WebSocket default", "WebSocket again", "WebSocket after the step", "closed WebSocket":
             with self.subTest(label):
                 case = crash()[label]
                 self.assertEqual((case.task.result(), messages(case)), ("done", 2))
@@ -197,9 +201,11 @@ class WebSockets(CrashTest):
         self.assertEqual((case.task.result(), messages(case)), ("done", 2))
 
     def test_the_rule_reject_ends_the_task(self):
-        case = crash()["WebSocket reject"]
-        self.assert_unknown(case)
-        self.assertEqual(messages(case), 1)
+        for label in "WebSocket reject", "WebSocket without a step":
+            with self.subTest(label):
+                case = crash()[label]
+                self.assert_unknown(case)
+                self.assertEqual(messages(case), 1)
 
     def test_a_safe_host_needs_no_warning(self):
         case = crash()["WebSocket safe"]

@@ -65,7 +65,7 @@ def package_files(name: str) -> dict[str, str]:
 
 
 class Rows(Workload):
-    clients_per_sec = 2
+    clients_per_sec = 0.5
 
     def __init__(self, cluster: Cluster, history: History) -> None:
         super().__init__(cluster, history)

@@ -21,6 +21,8 @@ declare namespace Prelude {
     /** Returns whether a connection was lost. */
     resume(): boolean;
     reviewTimers(): void;
+    /** Returns the function that ends this. */
+    tolerateErrorEvents(): () => void;
   }
 
   interface Internal {
@@ -30,6 +32,7 @@ declare namespace Prelude {
     // run/connections
     awaitsAnswers: () => boolean;
     awaitsSilence: () => boolean;
+    endLossReports: () => void;
     leaveConnections: () => void;
     pauseConnections: () => void;
     resumeConnections: () => boolean;
@@ -48,6 +51,7 @@ declare namespace Prelude {
 declare namespace Net {
   /** internal/net/tcp/connection.js describes the members. */
   interface TcpConnection extends Endpoint {
+    readonly expectsFrame: boolean;
     readonly hasOutput: boolean;
     readonly isNew: boolean;
     isAwaited: boolean;

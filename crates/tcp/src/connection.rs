@@ -226,6 +226,11 @@ impl Connection {
         state.accepted > 1 && !state.has_said_farewell
     }
 
+    /// Whether the client has told the server to close the connection.
+    pub fn has_said_farewell(&self) -> bool {
+        locked(&self.state).has_said_farewell
+    }
+
     /// Whether a password was masked since the last call.
     pub fn take_masked(&self) -> bool {
         std::mem::take(&mut locked(&self.state).has_masked)

@@ -139,14 +139,14 @@ impl ConnectionTable {
         let entry = state.entries.get_mut(&resumed.id);
         let (warning, resumption) = match entry.filter(|entry| entry.is_left) {
             None => (
-                warnings::lost(&name, self.egress.limits().tcp_idle),
+                Some(warnings::lost(&name, self.egress.limits().tcp_idle)),
                 Resumption::Lost,
             ),
             Some(entry) => {
                 let connection = &entry.connection;
                 if let Err(failure) = connection.check(&self.policy) {
                     (
-                        warnings::denied(&connection.destination, &failure),
+                        Some(warnings::denied(&connection.destination, &failure)),
                         Resumption::Lost,
                     )
                 } else if let Some(remainder) = connection.take_remainder() {
@@ -156,10 +156,9 @@ impl ConnectionTable {
                         bytes: body.len() - start,
                         error: remainder.failure,
                     };
-                    (
-                        warnings::closed_by_server(&connection.destination),
-                        resumption,
-                    )
+                    let warning = (!connection.has_said_farewell())
+                        .then(|| warnings::closed_by_server(&connection.destination));
+                    (warning, resumption)
                 } else {
                     entry.is_left = false;
                     return Resumption::Open {
@@ -171,7 +170,9 @@ impl ConnectionTable {
         if let Some(entry) = state.entries.remove(&resumed.id) {
             is_in_doubt |= entry.has_write_in_doubt();
         }
-        state.warnings.add(warning);
+        if let Some(warning) = warning {
+            state.warnings.add(warning);
+        }
         if is_in_doubt {
             state.warnings.add(warnings::broken_after_write(&name));
         }

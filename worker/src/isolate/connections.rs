@@ -23,5 +23,6 @@ impl Evaluator<'_, '_, '_> {
             self.state.uncaught.replace(None);
             self.state.rejections.borrow_mut().clear();
         }
+        Prelude::end_loss_reports(self.scope);
     }
 }

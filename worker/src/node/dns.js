@@ -31,8 +31,30 @@ const lookUp = (hostname, options) => {
   return all ? [found] : found;
 };
 
+/** Answers `resolve4` and `resolve6` for the name of a `tcp://` entry, which has one placeholder address. */
+const query = (method, hostname, options) => {
+  const address = require("internal:net/tcp/routing").placeholderAddress(`${hostname}`);
+  if (address === undefined) throw unavailable(`dns.${method}`, instead);
+  if (method === "resolve6") return dnsException("ENODATA", "queryAaaa", hostname);
+  return [options?.ttl ? { address, ttl: 300 } : address];
+};
+
+const queries = {};
+const promisedQueries = {};
+for (const method of ["resolve4", "resolve6"]) {
+  queries[method] = (hostname, options, callback = options) => {
+    const found = query(method, hostname, options);
+    validateFunction(callback, "callback");
+    nextTick(callback, ...(found instanceof Error ? [found] : [null, found]));
+  };
+  promisedQueries[method] = (hostname, options) => {
+    const found = query(method, hostname, options);
+    return found instanceof Error ? Promise.reject(found) : Promise.resolve(found);
+  };
+}
+
 const promises = {
-  ...missing("dns.promises", names, instead), ...codes,
+  ...missing("dns.promises", names, instead), ...codes, ...promisedQueries,
   async lookup(hostname, options) {
     const found = lookUp(hostname, options);
     if (found instanceof Error) throw found;
@@ -43,10 +65,12 @@ const promises = {
 promises.Resolver = class Resolver {
   getServers = promises.getServers;
 };
-Object.assign(promises.Resolver.prototype, missing("dns.promises", `${names} cancel`, instead));
+Object.assign(promises.Resolver.prototype, missing("dns.promises", `${names} cancel`, instead), promisedQueries);
+class Resolver extends promises.Resolver {}
+Object.assign(Resolver.prototype, queries);
 
 module.exports = {
-  ...missing("dns", names, instead), ...codes, ...HINTS, promises,
+  ...missing("dns", names, instead), ...codes, ...HINTS, ...queries, promises,
   lookup(hostname, options, callback = options) {
     validateFunction(callback, "callback");
     const found = lookUp(hostname, options === callback ? undefined : options);
@@ -54,5 +78,5 @@ module.exports = {
     else nextTick(callback, null, ...(Array.isArray(found) ? [found] : [found.address, found.family]));
   },
   getServers: promises.getServers, getDefaultResultOrder: promises.getDefaultResultOrder, setDefaultResultOrder() {},
-  Resolver: promises.Resolver,
+  Resolver,
 };

@@ -13,6 +13,11 @@ impl Prelude {
         self.has_connections() && Self::is_true(scope, "resumeConnections")
     }
 
+    /// Ends the turns in which drivers react to lost connections.
+    pub fn end_loss_reports(scope: &mut v8::PinScope<'_, '_>) {
+        Self::is_true(scope, "endLossReports");
+    }
+
     /// Hands the open connections to the node, at the end of a run or at a pause.
     pub fn leave_connections(&self, scope: &mut v8::PinScope<'_, '_>, is_end: bool) {
         if self.has_connections() {

@@ -145,7 +145,7 @@ pub async fn serve(
     mut server: Upstream<'_>,
     on_masked: &(dyn Fn() + Sync),
 ) -> Result<(), Failure> {
-    let mut client = Peer::client(client);
+    let mut client = Peer::client(client, PasswordMask::for_data(server.password()));
     let url = server.url();
     let to = &url.destination;
     let outcome = match url.kind {
@@ -155,8 +155,7 @@ pub async fn serve(
     };
     let failure = match outcome {
         Ok(()) => {
-            let mask = PasswordMask::for_data(server.password());
-            let relayed = relay(client, server.peer, mask, on_masked).await;
+            let relayed = relay(client, server.peer, on_masked).await;
             return relayed.map_err(|error| lost(to, &error));
         }
         Err(LoginError::Ended) => return Ok(()),
@@ -174,11 +173,10 @@ pub async fn serve(
 async fn relay(
     client: Peer,
     server: Peer,
-    mut mask: PasswordMask,
     on_masked: &(dyn Fn() + Sync),
 ) -> io::Result<()> {
-    let (client, client_input) = client.into_parts();
-    let (server, mut server_input) = server.into_parts();
+    let (client, client_input, mut mask) = client.into_parts();
+    let (server, mut server_input, _) = server.into_parts();
     let (client_reader, mut client_writer) = tokio::io::split(client);
     let (mut server_reader, mut server_writer) = tokio::io::split(server);
     let upwards = async {

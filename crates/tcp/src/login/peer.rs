@@ -7,6 +7,7 @@ use egress::net::Transport;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::LoginError;
+use super::mask::PasswordMask;
 
 /// Maximum size of a message during a login. The largest real ones are a few hundred bytes.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -19,21 +20,24 @@ pub(super) struct Peer {
     input: BytesMut,
     /// How long the server may take for a message. A client has no limit, because its run may be paused.
     timeout: Option<Duration>,
+    /// Applies to all output.
+    mask: PasswordMask,
 }
 
 impl Peer {
-    pub fn client(stream: Transport) -> Self {
+    pub fn client(stream: Transport, mask: PasswordMask) -> Self {
         Self {
             stream,
             input: BytesMut::new(),
             timeout: None,
+            mask,
         }
     }
 
     pub fn server(stream: Transport, timeout: Duration) -> Self {
         Self {
             timeout: Some(timeout),
-            ..Self::client(stream)
+            ..Self::client(stream, PasswordMask::new(b""))
         }
     }
 
@@ -74,7 +78,9 @@ impl Peer {
     }
 
     pub async fn send(&mut self, bytes: &[u8]) -> Result<(), LoginError> {
-        if self.stream.write_all(bytes).await.is_err() || self.stream.flush().await.is_err() {
+        let mut bytes = bytes.to_vec();
+        self.mask.apply(&mut bytes);
+        if self.stream.write_all(&bytes).await.is_err() || self.stream.flush().await.is_err() {
             return Err(self.closed());
         }
         Ok(())
@@ -105,8 +111,8 @@ impl Peer {
         self.stream = stream;
     }
 
-    /// The stream, and the input that has already been read from it.
-    pub fn into_parts(self) -> (Transport, BytesMut) {
-        (self.stream, self.input)
+    /// The stream, the input that has already been read from it, and the mask for its further output.
+    pub fn into_parts(self) -> (Transport, BytesMut, PasswordMask) {
+        (self.stream, self.input, self.mask)
     }
 }

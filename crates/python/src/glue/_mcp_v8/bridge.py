@@ -48,6 +48,7 @@ LIBRARY_PATCHES = {
     "pyarrow": ("libraries", "connect_pyarrow"),
     "pypdf._crypt_providers._fallback": ("pdf_encryption", "patch_pypdf"),
     "random": ("libraries", "patch_random"),
+    "django.utils.asyncio": ("sql_engines", "patch_django"),
     "socket": ("sockets", "patch_socket"),
     "sqlalchemy.dialects": ("sql_engines", "patch_dialects"),
     "sqlalchemy.dialects.postgresql.pg8000": ("sql_engines", "patch_pg8000_dialect"),

@@ -1,8 +1,8 @@
-"""Defaults with which SQLAlchemy, and so `pandas.read_sql`, works with a plain database URL."""
+"""Defaults with which SQLAlchemy, and so `pandas.read_sql`, works with a plain database URL, and Django's ORM in a cell."""
 
 from contextlib import suppress
 from functools import wraps
-from typing import Any
+from typing import Any, NoReturn
 
 # SQLAlchemy's own default drivers are written in C, and Pyodide lacks them.
 DEFAULT_DIALECTS = {
@@ -26,6 +26,15 @@ def patch_pg8000_dialect(module: Any) -> None:
             connection.close()
 
     module.PGDialect_pg8000.do_close = close
+
+
+def patch_django(module: Any) -> None:
+    """Django refuses a query while an event loop runs. One always does here, and a blocking call does not stall it."""
+
+    def get_running_loop() -> NoReturn:
+        raise RuntimeError("no running event loop")
+
+    module.get_running_loop = get_running_loop
 
 
 def patch_create_engine(module: Any) -> None:

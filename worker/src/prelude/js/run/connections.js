@@ -9,6 +9,8 @@ const HAS_CONNECTIONS = 8;
 
 /** @type {Prelude.ConnectionHooks | undefined} */
 let hooks;
+/** @type {(() => void) | undefined} */
+let endTolerance;
 
 internal.setConnectionHooks = (next) => {
   hooks = next;
@@ -32,7 +34,13 @@ internal.cancelProgram = () => {
 
 internal.resumeConnections = () => {
   shared[LEFT] = 1;
-  return hooks?.resume() ?? false;
+  if (!hooks?.resume()) return false;
+  endTolerance = hooks.tolerateErrorEvents();
+  return true;
+};
+internal.endLossReports = () => {
+  endTolerance?.();
+  endTolerance = undefined;
 };
 internal.pauseConnections = () => hooks?.leave(false);
 internal.leaveConnections = () => hooks?.leave(true);

@@ -91,6 +91,11 @@ class TcpConnection {
     return this.#inFlight !== undefined || this.#outbox.length > 0 || this.#isHandshaking;
   }
 
+  /** Whether the node has yet to ask for a message. A frame that crosses a pause keeps the program from parking. */
+  get expectsFrame() {
+    return this.#call !== undefined && !this.#isWanted;
+  }
+
   /** Whether the server has sent nothing and been sent nothing, so that its greeting may be on its way. */
   get isNew() {
     return this.#sent === 0 && this.#received === 0;

@@ -26,6 +26,8 @@ const LISTEN_AFTER_MS = 5;
 const connections = new Set();
 /** Proves to the node that this heap has left its connections. @type {string | undefined} */
 let token;
+/** The losses that a node has not warned of, because it was only warming up a template's process. @type {object[]} */
+let unreported = [];
 /** False between leaving and resuming, when no call may be opened. */
 let isActive = true;
 /** Whether a driver may be about to reconnect, so that its timers count although it has no connection. */
@@ -60,8 +62,8 @@ const pinsProgram = (bits) => {
   if ((bits & (HAS_TIMEOUT | AWAITS_SIGNAL | HAS_SLEEP)) === 0 || listenTimer !== undefined || endTimer !== undefined) return true;
   const idleMs = internal.features().tcp?.idle_ms ?? 0;
   const now = nowMs();
-  for (const { isAwaited, isUnanswered, lastTrafficMs = Number.NEGATIVE_INFINITY } of connections) {
-    if (isAwaited || now - lastTrafficMs < Math.max(isUnanswered ? idleMs : 0, PARK_SILENCE_MS)) return true;
+  for (const { expectsFrame, isAwaited, isUnanswered, lastTrafficMs = Number.NEGATIVE_INFINITY } of connections) {
+    if (expectsFrame || isAwaited || now - lastTrafficMs < Math.max(isUnanswered ? idleMs : 0, PARK_SILENCE_MS)) return true;
   }
   return false;
 };
@@ -111,7 +113,7 @@ const hooks = {
     const hasTimers = suspendKeptTimers();
     expectsReconnect &&= hasTimers;
     for (const connection of connections) connection.lastTrafficMs = undefined;
-    if (connections.size > 0 || hasTimers) return;
+    if (connections.size > 0 || hasTimers || unreported.length > 0) return;
     isActive = true;
     internal.setConnectionHooks(undefined);
   },
@@ -119,9 +121,11 @@ const hooks = {
   resume() {
     isActive = true;
     resumeKeptTimers();
-    if (connections.size === 0) return false;
+    if (connections.size === 0 && unreported.length === 0) return false;
     const all = [...connections];
-    const { reply, bytes = new Uint8Array() } = ask(TCP, { resume: { token, connections: all.map((connection) => connection.describe()) } });
+    const listed = [...all.map((connection) => connection.describe()), ...unreported];
+    const { reply, bytes = new Uint8Array() } = ask(TCP, { resume: { token, connections: listed } });
+    unreported = reply.connections === undefined ? listed : [];
     token = undefined;
     let offset = 0;
     for (const [index, connection] of all.entries()) {
@@ -137,6 +141,18 @@ const hooks = {
     };
     if (connections.size > 0) listenTimer = addTimer(listen, LISTEN_AFTER_MS, false, false, undefined);
     return connections.size < all.length;
+  },
+
+  // An `error` event without a listener would throw, and node-redis reconnects only after it has emitted one.
+  tolerateErrorEvents() {
+    const { prototype } = require("node:events");
+    const { emit } = prototype;
+    /** @this {any} @param {unknown} name @param {unknown[]} args */
+    function emitQuietly(name, ...args) {
+      return name === "error" && this.listenerCount(name) === 0 ? false : emit.call(this, name, ...args);
+    }
+    Reflect.set(prototype, "emit", emitQuietly);
+    return () => void Reflect.set(prototype, "emit", emit);
   },
 
   // Code that waits for an answer must learn of the cancellation. The server rolls its transaction back.

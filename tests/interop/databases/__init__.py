@@ -1,0 +1,1 @@
+"""Tests unchanged database drivers and libraries against real servers."""

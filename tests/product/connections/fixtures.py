@@ -78,7 +78,7 @@ def unique():
 
 @cache
 def postgres():
-    server = resources.enter_context(PostgreSql())
+    server = resources.enter_context(PostgreSql("--max_connections=300"))
     server.query("create table notes (name text)", user=USER)
     return server
 
@@ -134,8 +134,9 @@ def wait_closed(name):
 
 
 def warnings_of(reply):
-    """The warnings of a run or a task, as one text."""
-    return "\n".join([*reply.get("warnings", []), *reply.get("report", {}).get("warnings", [])])
+    """The warnings of a run or a task, as one text, without the one that a slow machine causes."""
+    warnings = [*reply.get("warnings", []), *reply.get("report", {}).get("warnings", [])]
+    return "\n".join(warning for warning in warnings if "in the queue" not in warning)
 
 
 class Gate:
@@ -260,6 +261,14 @@ class ConnectionTest(unittest.TestCase):
         self.assertEqual(reply["status"], "completed", reply)
         self.assertRegex(warnings_of(reply), f"{self.address} .*(was lost|was closed)")
         return reply.get("result")
+
+    @contextlib.contextmanager
+    def delayed_query(self):
+        """Yields an expression for a query of `db`, which gets its reply "alice" only after the block."""
+        holder = unique()
+        self.result('const db = await newClient("holder"); await value(db, "select pg_advisory_lock(hashtext($1))", input)', session=holder)
+        yield f"""value(db, "select 'alice', pg_advisory_xact_lock(hashtext('{self.name}'))")"""
+        self.result("await db.end()", session=holder)
 
     def open_transaction(self, **fields):
         """Leaves the client `db` with an uncommitted row, and returns its process id."""

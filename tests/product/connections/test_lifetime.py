@@ -6,8 +6,6 @@ from tests.harness.testbed import wait_until
 
 from .fixtures import ConnectionTest, Gate, backends, postgres, rows, unique, valkey, wait_closed
 
-SLOW_QUERY = """value(db, "select 'alice' from pg_sleep(3)")"""
-
 
 class NextRun(ConnectionTest):
     def test_the_next_run_continues_the_transaction(self):
@@ -84,8 +82,9 @@ class Copies(ConnectionTest):
         self.assertEqual(self.result_after_loss('(await db.query("select 2 as n")).rows', template=self.name), [{"n": 2}])
 
     def test_a_fork_never_reads_the_reply_of_the_original(self):
-        reply = self.execute(f"const db = newPool(input); await pid(db); const pending = {SLOW_QUERY}.catch(() => 'lost'); 0")
-        self.assertEqual(reply["status"], "completed", reply)
+        with self.delayed_query() as query:
+            reply = self.execute(f"const db = newPool(input); await pid(db); const pending = {query}.catch(() => 'lost'); 0")
+            self.assertEqual(reply["status"], "completed", reply)
         fork = self.client.call("/api/sessions", {"from": self.name})["name"]
         code = """[await pending, await value(db, "select 'bob'")]"""
         self.assertEqual(self.result_after_loss(code, session=fork), ["lost", "bob"])
@@ -107,21 +106,19 @@ class Copies(ConnectionTest):
 class Endings(ConnectionTest):
     def test_a_killed_run_leaves_no_reply_for_the_next(self):
         first = self.result("const db = newPool(input); await pid(db)")
-        # The lock delays the reply until the run is dead.
-        holder = unique()
-        self.result(f'const db = await newClient("holder"); await value(db, "select pg_advisory_lock({first})")', session=holder)
-        execution = self.client.start(f"""await value(db, "select 'alice', pg_advisory_lock({first})")""", session=self.name)
-        wait_until("the query to wait", lambda: backends(self.name, "wait_event = 'advisory'"))
-        self.client.call(f"{execution}/cancel", method="POST")
-        self.assertEqual(self.client.call(f"{execution}?wait=50")["status"], "cancelled")
-        self.result("await db.end()", session=holder)
+        with self.delayed_query() as query:
+            execution = self.client.start(f"await {query}", session=self.name)
+            wait_until("the query to wait", lambda: backends(self.name, "wait_event = 'advisory'"))
+            self.client.call(f"{execution}/cancel", method="POST")
+            self.assertEqual(self.client.call(f"{execution}?wait=50")["status"], "cancelled")
         second, text = self.result_after_loss("""[await pid(db), await value(db, "select 'bob'")]""")
         self.assertEqual(text, "bob")
         self.assertNotEqual(second, first)
 
     def test_a_timeout_leaves_no_reply_for_the_next_run(self):
         self.result("const db = newPool(input); await pid(db)")
-        self.assertEqual(self.execute(f"await {SLOW_QUERY}", timeout_ms=1500)["error"]["code"], "timeout")
+        with self.delayed_query() as query:
+            self.assertEqual(self.execute(f"await {query}", timeout_ms=1500)["error"]["code"], "timeout")
         self.assertEqual(self.result_after_loss("""await value(db, "select 'bob'")"""), "bob")
 
     def test_a_killed_run_closes_the_connection_at_once(self):

@@ -107,7 +107,7 @@ class Entries(LocalTest):
             f"{rule}approve = true": "`approve`",
             f'[secrets.KEY]\nvalue = "made-up-value-123456"\nhosts = ["{self.relay.entry}"]': "`login = true`",
         }.items():
-            with self.subTest(config):
+            with self.subTest(expected):
                 done = self.command(config, "0")
                 self.assertNotEqual(done.returncode, 0)
                 self.assertIn(expected, done.stderr)

@@ -54,9 +54,11 @@ declare namespace Net {
     readonly expectsFrame: boolean;
     readonly hasOutput: boolean;
     readonly isNew: boolean;
+    hasBacklog: boolean;
     isAwaited: boolean;
     isReferenced: boolean;
     isUnanswered: boolean;
+    isUsed: boolean;
     lastTrafficMs: number | undefined;
     continueWith(resumption: Resumption, remainder: Uint8Array): void;
     describe(): object;

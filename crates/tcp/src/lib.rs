@@ -7,9 +7,11 @@
 //! * `connection`: what the heap has seen of a link, and whether a write is unanswered.
 //! * `messages`: the farewells and heartbeats of clients, which are no writes.
 //! * `table`: the connections of one execution; `control`: its blocking calls; `relay`: its host calls.
+//! * `ack_pacer`: spares the worker one wake-up for each query.
 //! * `login`: logs in to PostgreSQL, MySQL and Redis for the code.
 //! * `warnings`: what callers are told about lost connections and unanswered writes.
 
+mod ack_pacer;
 mod connection;
 mod control;
 mod link;

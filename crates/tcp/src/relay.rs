@@ -14,6 +14,7 @@ use futures::future::BoxFuture;
 use serde::Deserialize;
 use serde_json::json;
 
+use crate::ack_pacer::AckPacer;
 use crate::connection::{Attachment, Connection};
 use crate::link::{Action, Event, Link};
 use crate::messages::expects_answer;
@@ -117,6 +118,7 @@ impl ConnectionTable {
         Ok(Relay {
             is_safe: self.policy.tcp_effects(&connection.destination).is_none(),
             attachment: connection.attach(),
+            pacer: AckPacer::default(),
             table: self,
             context,
             entry,
@@ -196,6 +198,7 @@ struct Relay<'a> {
     attachment: Attachment,
     /// Whether the operator has declared that writes to this server are safe to repeat.
     is_safe: bool,
+    pacer: AckPacer,
 }
 
 impl Relay<'_> {
@@ -230,6 +233,7 @@ impl Relay<'_> {
             self.connection
                 .perform(self.attachment, action, lease)
                 .await;
+            self.pacer.after_write().await;
         }
         pending().await
     }
@@ -246,6 +250,7 @@ impl Relay<'_> {
         if let Some(entry) = state.entries.get_mut(&self.id) {
             entry.has_written = true;
         }
+        state.first_written.get_or_insert_with(|| self.to().clone());
         if state.abandoned.contains(self.to()) {
             state.abandoned.retain(|server| server != self.to());
             let warning = warnings::broken_after_write(&self.to().to_string());
@@ -265,6 +270,7 @@ impl Relay<'_> {
             if self.connection.take_masked() {
                 self.table.warn(warnings::masked(self.to()));
             }
+            self.pacer.before_input().await;
             let continues = match event {
                 Event::Data(bytes) => to_run.send_chunk(&bytes, false, None),
                 Event::Secured(session) => {

@@ -33,6 +33,8 @@ pub(crate) struct TableState {
     pub token: Option<String>,
     /// The servers of connections that the code closed with an unanswered write. Its next write there may be a repeat.
     pub abandoned: Vec<Destination>,
+    /// The first server to which this execution has written something that is unsafe to repeat.
+    pub first_written: Option<Destination>,
     pub warnings: Warnings,
     pub is_closed: bool,
 }
@@ -178,6 +180,14 @@ impl ConnectionTable {
     /// Adds a warning, unless the execution already has it.
     pub fn warn(&self, warning: String) {
         self.state().warnings.add(warning);
+    }
+
+    /// Warns that the writes of an execution that was stopped are not undone with its other changes.
+    pub fn warn_of_lasting_writes(&self) {
+        let state = &mut *self.state();
+        if let Some(server) = &state.first_written {
+            state.warnings.add(warnings::not_undone(server));
+        }
     }
 
     /// Takes the warnings of an execution whose code has ended, including those about unanswered writes.

@@ -68,6 +68,12 @@ pub(crate) fn unanswered(to: &Destination) -> String {
     )
 }
 
+pub(crate) fn not_undone(to: &Destination) -> String {
+    format!(
+        "before it was stopped, the run used {to}, where every committed write stays: check before you repeat the run"
+    )
+}
+
 pub(crate) fn masked(to: &Destination) -> String {
     format!(
         "{to} sent the password of its login, which was replaced with asterisks; give the login a role that cannot \

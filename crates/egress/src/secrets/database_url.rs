@@ -128,6 +128,16 @@ impl DatabaseUrl {
         if url.path().contains('@') || query.contains('@') || url.fragment().is_some() {
             return Err(DatabaseUrlError::Malformed);
         }
+        // Other notations append settings with `;` or `,`, among them the password.
+        let has_settings = |part: &str| part.contains([';', ',', '=']);
+        let mut values = query.split('&').filter_map(|pair| pair.split_once('='));
+        let is_password = |value: &str| {
+            let value = value.to_ascii_lowercase();
+            value.contains("password=") || value.contains("pwd=")
+        };
+        if has_settings(url.path()) || values.any(|(_, value)| is_password(value)) {
+            return Err(DatabaseUrlError::Malformed);
+        }
         let host = url.host_str().filter(|host| !host.contains(','));
         let port = url.port().unwrap_or(kind.default_port());
         let destination = host.and_then(|host| Destination::tcp(host, port));
@@ -280,6 +290,8 @@ mod tests {
             ("postgres://app:12#34@db/shop", Malformed),
             ("postgres://app:a%00b@db/shop", Malformed),
             ("postgres://app:a@one,two/shop", Malformed),
+            ("redis://cache/0;password=a", Malformed),
+            ("mysql://app@db/shop?charset=utf8;Pwd=a", Malformed),
             ("postgres:///shop", Malformed),
             ("host=db password=a", Malformed),
             ("mongodb://app:a@db/shop", Scheme),

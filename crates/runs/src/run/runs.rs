@@ -473,6 +473,12 @@ impl Inner {
             .warnings
             .extend(record.context.call_log.repeats.take_warnings());
         let connections = &record.context.connections.table;
+        if !matches!(
+            end.reply.status,
+            Status::Completed | Status::Failed | Status::Running
+        ) {
+            connections.warn_of_lasting_writes();
+        }
         end.reply.warnings.extend(connections.take_warnings());
         connections.close();
         let status = end.reply.status;

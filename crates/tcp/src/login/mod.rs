@@ -170,11 +170,7 @@ pub async fn serve(
     Err(failure.at(to.to_string()))
 }
 
-async fn relay(
-    client: Peer,
-    server: Peer,
-    on_masked: &(dyn Fn() + Sync),
-) -> io::Result<()> {
+async fn relay(client: Peer, server: Peer, on_masked: &(dyn Fn() + Sync)) -> io::Result<()> {
     let (client, client_input, mut mask) = client.into_parts();
     let (server, mut server_input, _) = server.into_parts();
     let (client_reader, mut client_writer) = tokio::io::split(client);

@@ -19,6 +19,25 @@ pub enum NetError {
         /// The table.
         table: String,
     },
+    /// A secret lists no hosts, and is no login.
+    #[error(
+        "{table} names no host: add a list such as `hosts = [\"api.example.com\"]`, or `login = true` if the value is a \
+         database's URL"
+    )]
+    SecretWithoutHosts {
+        /// The table.
+        table: String,
+    },
+    /// A secret's source looks like the value itself.
+    #[error(
+        "`{key}` of {table} has a URL, but must name where the value is: use `value` for the URL itself"
+    )]
+    SecretAsSource {
+        /// The table.
+        table: String,
+        /// The key.
+        key: &'static str,
+    },
     /// A rule's name is invalid.
     #[error(
         "[net.{name}] has an invalid name: use up to 64 letters, digits, `-`, `_` and `.` (quote a name with a dot)"

@@ -71,7 +71,12 @@ impl FromStr for HostEntry {
 fn tcp_entry(authority: &str) -> Result<HostEntry, HostError> {
     // The errors omit credentials, because messages reach logs.
     let without_credentials = authority.rsplit('@').next().unwrap_or_default();
-    let text = format!("{TCP_SCHEME}{without_credentials}");
+    let omission = if without_credentials == authority {
+        ""
+    } else {
+        "…@"
+    };
+    let text = format!("{TCP_SCHEME}{omission}{without_credentials}");
     match split_host_port(authority) {
         Ok((host, Some(port))) if without_credentials == authority => Ok(HostEntry {
             port: Some(parse_port(&text, port)?),
@@ -318,7 +323,7 @@ mod tests {
             ("fd00::1/8", "fd00::1 or fd00::/8"),
             ("tcp://db.example.com", "tcp://HOST:PORT"),
             ("tcp://db:5432/shop", "tcp://HOST:PORT"),
-            ("tcp://app:word@db:5432", "\"tcp://db:5432\" is"),
+            ("tcp://app:word@db:5432", "\"tcp://…@db:5432\" is"),
             ("tcp://tcp://db:5432", "tcp://HOST:PORT"),
             ("tcp://db:0", "invalid port"),
             ("tcp://:5432", "not a valid host"),

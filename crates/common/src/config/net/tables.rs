@@ -174,6 +174,18 @@ impl SecretTable {
             (None, None, Some(value)) => SecretSource::Value(value.clone()),
             _ => return Err(NetError::SecretSource { table: table() }),
         };
+        // The error about a missing variable or file would quote the password.
+        let url_key = match &source {
+            SecretSource::Env(name) if name.contains("://") => Some("from-env"),
+            SecretSource::File(path) if path.to_string_lossy().contains("://") => Some("from-file"),
+            _ => None,
+        };
+        if let Some(key) = url_key {
+            return Err(NetError::SecretAsSource {
+                table: table(),
+                key,
+            });
+        }
         if self.login
             && let Some(key) = first_set([
                 ("hosts", !self.hosts.is_empty()),
@@ -189,6 +201,8 @@ impl SecretTable {
         }
         let hosts = if self.login || (self.is_for_mcp_server && self.hosts.is_empty()) {
             Vec::new()
+        } else if self.hosts.is_empty() {
+            return Err(NetError::SecretWithoutHosts { table: table() });
         } else {
             hosts(&table(), &self.hosts)?
         };

@@ -244,6 +244,8 @@ fn errors_and_debug_output_omit_secrets() {
         "[secrets.A]\nvalue = \"hunter2\" x",
         "[secrets.A]\nvalue = \"hunter2\"\nvalue = \"hunter2\"",
         "[secrets.A]\nvalue = \"x\"\nhosts = [\"a.test\"]\nsign = \"aws4\"\nkey_id = \"hunter2\"",
+        "[secrets.A]\nlogin = true\nfrom-env = \"postgres://a:hunter2@db/\"",
+        "[secrets.A]\nlogin = true\nfrom-file = \"postgres://a:hunter2@db/\"",
         "cluster-secret = \"hunter2\" x",
     ];
     for text in broken {

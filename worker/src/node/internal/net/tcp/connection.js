@@ -43,6 +43,10 @@ class TcpConnection {
   /** Whether synchronous code is blocked on the connection. */
   isAwaited = false;
   isReferenced = true;
+  /** Whether this run has opened the connection or written to it. */
+  isUsed = true;
+  /** Whether input from between two runs is waiting in the node. */
+  hasBacklog = false;
   /** When the last bytes came or went in this run. @type {number | undefined} */
   lastTrafficMs = undefined;
   #isSafe = false;
@@ -235,6 +239,7 @@ class TcpConnection {
   continueWith({ state, has_input: hasInput, error }, remainder) {
     this.#isReadScheduled = false;
     if (state === "open") {
+      this.hasBacklog = hasInput === true && this.#inbox.length < WINDOW_BYTES;
       if (hasInput || this.hasOutput || this.isUnanswered || this.isAwaited || this.#isClosing) this.ensureCall();
     } else {
       const message = `read ECONNRESET: the connection to ${this.name} was lost while no code was running`;
@@ -288,6 +293,7 @@ class TcpConnection {
   /** @param {Uint8Array | string | undefined} piece @param {{ error?: Net.Failure } | undefined} end */
   #came(piece, end) {
     this.#received++;
+    this.hasBacklog = false;
     this.lastTrafficMs = nowMs();
     lifetime.noteInput();
     if (end !== undefined) {
@@ -355,7 +361,7 @@ class TcpConnection {
       this.#isHandshaking = next.startsWith('{"tls"');
     } else {
       this.#inFlight = next.take(PIECE_BYTES_MAX);
-      if (!isHeartbeat(this.#inFlight)) this.isUnanswered = true;
+      if (!isHeartbeat(this.#inFlight)) this.isUnanswered = this.isUsed = true;
     }
     if (typeof next === "string" || next.length === 0) this.#outbox.shift();
     this.#isWanted = false;

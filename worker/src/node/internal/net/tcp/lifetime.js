@@ -77,7 +77,7 @@ const hooks = {
   addPending(bits) {
     let added = shared[PROGRAM] !== 0 && connections.size > 0 && pinsProgram(bits) ? PINS_PROGRAM : 0;
     for (const connection of connections) {
-      if (connection.hasOutput) added |= AWAITS_CALL;
+      if (connection.hasOutput || connection.hasBacklog) added |= AWAITS_CALL;
     }
     return bits | added;
   },
@@ -85,8 +85,9 @@ const hooks = {
   delayEnd(isTopLevelAsync) {
     const now = nowMs();
     let delayMs = 0;
-    for (const { isNew, isReferenced, isUnanswered, lastTrafficMs } of connections) {
-      if (!isReferenced || lastTrafficMs === undefined) continue;
+    for (const { isNew, isReferenced, isUnanswered, isUsed, lastTrafficMs } of connections) {
+      // A subscription may never fall silent, so a run that only listens does not wait.
+      if (!isReferenced || !isUsed || lastTrafficMs === undefined) continue;
       // Without a top-level `await`, nothing else says when the code has finished.
       if (!isTopLevelAsync && isUnanswered) delayMs = SILENCE_MS;
       else if (!isTopLevelAsync || isUnanswered || isNew) delayMs = Math.max(delayMs, lastTrafficMs + SILENCE_MS - now);
@@ -112,7 +113,10 @@ const hooks = {
     hooks.reviewTimers();
     const hasTimers = suspendKeptTimers();
     expectsReconnect &&= hasTimers;
-    for (const connection of connections) connection.lastTrafficMs = undefined;
+    for (const connection of connections) {
+      connection.lastTrafficMs = undefined;
+      connection.isUsed = false;
+    }
     if (connections.size > 0 || hasTimers || unreported.length > 0) return;
     isActive = true;
     internal.setConnectionHooks(undefined);

@@ -27,6 +27,7 @@ TASKS = {
     "failed": ("default", None, AFTER_STEP),
     "cancelled": ("default", None, AFTER_STEP),
     "twice": ("default", None, POOL + STEP + INSERT + "await fetch(input.gate); await fetch(input.second_gate); 'done'"),
+    "again twice": ("again", None, POOL + STEP + "await fetch(input.second_gate);" + INSERT + GATE),
     "no step": ("default", None, POOL + INSERT + GATE),
     "settled": ("default", None, POOL + INSERT + STEP + GATE),
     "unanswered": ("default", None, POOL + 'db.query("select pg_sleep(3600)").catch(() => {}); await sleep(100);' + STEP + GATE),
@@ -59,12 +60,18 @@ def start(label, rule, setup, code):
     if setup:
         case.fields["session"] = case.name
         node.client.result(setup, **case.fields)
+    if label == "again twice":
+        case.second_gate.open()
     if label in TASKS:
         case.task = node.client.task(code, **case.fields)
     else:
         case.fields["idempotency_key"] = case.name
         node.client.start(code, **case.fields)
     case.gate.wait_reached()
+    if label == "again twice":
+        # The second attempt waits before it writes.
+        case.second_gate.wait_reached()
+        case.second_gate.is_open.clear()
     return case
 
 
@@ -214,15 +221,27 @@ class WebSockets(CrashTest):
 
 
 class WithSecondCrash(CrashTest):
-    def test_an_answer_permits_one_repeat(self):
-        case = crash()["twice"]
-        first = question(case)
-        case.task.signal("outcome", "again")
-        case.second_gate.wait_reached()
+    @classmethod
+    def setUpClass(cls):
+        cls.answered, cls.unasked = cases = crash()["twice"], crash()["again twice"]
+        cls.first_question = question(cls.answered)
+        cls.answered.task.signal("outcome", "again")
+        for case in cases:
+            case.second_gate.wait_reached()
+        shared_node().kill()
+        for case in cases:
+            case.second_gate.open()
         shared_node().restart()
-        case.second_gate.open()
-        second = question(case)
-        self.assertEqual(rows(case.name), 2)
+
+    def test_an_answer_permits_one_repeat(self):
+        task = self.answered.task
+        question(self.answered)
+        self.assertEqual(rows(self.answered.name), 2)
         # A client that sends its first answer again must not decide the second question.
-        status, _ = case.task.client.send(f"{case.task.path}/signals/outcome?question={first['id']}", "again")
-        self.assertEqual(status, 409, (first, second))
+        status, _ = task.client.send(f"{task.path}/signals/outcome?question={self.first_question['id']}", "again")
+        self.assertEqual(status, 409)
+
+    def test_the_warning_of_the_rule_again_survives_a_second_crash(self):
+        task = self.unasked.task
+        self.assertEqual((task.result(), rows(self.unasked.name)), ("done", 2))
+        self.assertIn(IN_DOUBT, warnings_of(task.end()))

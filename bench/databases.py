@@ -96,6 +96,8 @@ class Client(http.client.HTTPConnection):
             self.run("1 + 2", **fields)
             return (time.perf_counter() - started) * 1000
 
+        # The node may have closed the connection during the other case's turn.
+        self.close()
         return sample(self.pid, RUNS, lambda: statistics.median(one_run_ms() for _ in range(RUNS)))
 
 
@@ -130,6 +132,7 @@ def compare_queries(stack: contextlib.ExitStack, client: Client, server: Postgre
 
     def compare_query(label: str, goal: str, kind: str, variable: str, options: dict[str, object]) -> None:
         def in_session() -> float:
+            client.close()
             return float(client.run(f"await measure('{variable}', process.env.{variable}, '{kind}')", session="driver"))
 
         def in_nodejs() -> float:

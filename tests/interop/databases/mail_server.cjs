@@ -12,7 +12,7 @@ new SMTPServer({
   onAuth: (login, _session, done) => (login.password === password ? done(null, { user: login.username }) : done(new Error("wrong password"))),
   async onData(stream, { user, secure, envelope }, done) {
     const message = await text(stream);
-    const attachment = Buffer.from(message.match(/filename=[^]*?\r\n\r\n([^-]*)/)?.[1] ?? "", "base64");
+    const attachment = Buffer.from(message.match(/filename=.*?\r\n\r\n([^-]*)/s)?.[1] ?? "", "base64");
     done(null, `${user} sent ${attachment.length} bytes to ${envelope.rcptTo[0].address}, TLS ${secure}`);
   },
 })

@@ -4,6 +4,8 @@ use crate::link::Action;
 
 /// The messages with which clients of PostgreSQL and MySQL take their leave. No server answers them.
 const FAREWELLS: [&[u8]; 2] = [b"X\0\0\0\x04", b"\x01\0\0\0\x01"];
+/// How PostgreSQL's request to cancel a query starts. It has a connection of its own, and no answer.
+const CANCEL_REQUEST: &[u8] = b"\0\0\0\x10\x04\xd2\x16\x2e";
 /// How the last command of SMTP, Redis and other text protocols ends.
 const QUIT: &[u8] = b"quit\r\n";
 /// Bytes 12 to 20 of a MongoDB message: `OP_MSG`, with only the flag `exhaustAllowed`.
@@ -12,7 +14,7 @@ const HEARTBEAT_BYTES_MAX: usize = 512;
 
 /// Whether the action may have an effect, which only an answer can confirm.
 pub(crate) fn expects_answer(action: &Action) -> bool {
-    matches!(action, Action::Write(bytes) if !FAREWELLS.contains(&&bytes[..]) && !is_heartbeat(bytes))
+    matches!(action, Action::Write(bytes) if !is_silent_farewell(bytes) && !is_heartbeat(bytes))
 }
 
 /// Whether the server is expected to close the connection after this action.
@@ -22,9 +24,13 @@ pub(crate) fn ends_conversation(action: &Action) -> bool {
         Action::StartTls(_) => false,
         Action::Write(bytes) => {
             let end = &bytes[bytes.len().saturating_sub(QUIT.len())..];
-            FAREWELLS.contains(&&bytes[..]) || end.eq_ignore_ascii_case(QUIT)
+            is_silent_farewell(bytes) || end.eq_ignore_ascii_case(QUIT)
         }
     }
+}
+
+fn is_silent_farewell(bytes: &[u8]) -> bool {
+    FAREWELLS.contains(&bytes) || (bytes.len() == 16 && bytes.starts_with(CANCEL_REQUEST))
 }
 
 /// A MongoDB driver always has one `hello` outstanding, which the server answers only after seconds.

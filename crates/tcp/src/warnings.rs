@@ -30,7 +30,7 @@ impl Warnings {
 pub(crate) fn lost(name: &str, idle: Duration) -> String {
     format!(
         "the connection to {name} was lost, with any open transaction: it does not survive a fork, a reset, a killed \
-         run, a move to another node, or {} s without a run (--tcp-idle-secs). A pool reconnects; create any other \
+         run, a restart of the node, a move to another, or {} s without a run (--tcp-idle-secs). A pool reconnects; create any other \
          client again",
         idle.as_secs()
     )

@@ -77,7 +77,9 @@ pub enum DatabaseUrlError {
     #[error("the URL names no user: write USER:PASSWORD@ before the host")]
     NoUser,
     /// The TLS mode is unknown.
-    #[error("`sslmode` in the URL must be verify-full, require, no-verify or disable")]
+    #[error(
+        "the URL has an unknown TLS setting: use `sslmode` with verify-full, require, no-verify or disable"
+    )]
     TlsMode,
     /// The URL has a parameter that the node cannot honour.
     #[error(
@@ -181,14 +183,16 @@ impl DatabaseUrl {
             "user" | "username" => self.user = value,
             "password" | "pwd" => self.password = value.into(),
             "channel_binding" => self.requires_channel_binding = value == "require",
-            "sslmode" | "ssl-mode" | "ssl_mode" | "ssl" | "tls" | "sslaccept" => {
+            "sslmode" | "ssl-mode" | "ssl_mode" | "ssl" | "tls" | "sslaccept" | "usessl" => {
                 self.encryption = encryption(&value)?;
             }
+            "requiressl" | "require_ssl" if value == "false" || value == "0" => {}
+            "requiressl" | "require_ssl" => self.encryption = Encryption::Verified,
             "sslrootcert" if value == "system" => self.encryption = Encryption::Verified,
             "host" | "hostaddr" | "port" | "socket" | "unix_socket" => {
                 return Err(DatabaseUrlError::Parameter);
             }
-            _ if name.starts_with("ssl") || name.starts_with("tls") || name.contains("pass") => {
+            _ if name.contains("ssl") || name.contains("tls") || name.contains("pass") => {
                 return Err(DatabaseUrlError::Parameter);
             }
             _ => return Ok(false),
@@ -215,7 +219,9 @@ impl DatabaseUrl {
 fn encryption(mode: &str) -> Result<Encryption, DatabaseUrlError> {
     match mode.to_ascii_lowercase().replace('_', "-").as_str() {
         "disable" | "disabled" | "false" | "0" => Ok(Encryption::None),
-        "no-verify" => Ok(Encryption::Unverified),
+        // mysql2 takes its options as JSON.
+        r#"{"rejectunauthorized":true}"# => Ok(Encryption::Verified),
+        "no-verify" | r#"{"rejectunauthorized":false}"# => Ok(Encryption::Unverified),
         "verify-full" | "verify-identity" | "verify-ca" | "require" | "required" | "prefer"
         | "preferred" | "strict" | "true" | "1" => Ok(Encryption::Verified),
         _ => Err(DatabaseUrlError::TlsMode),
@@ -274,6 +280,12 @@ mod tests {
             ("postgres://a:b@db/c?sslmode=disable", Encryption::None),
             ("mysql://a:b@db/c?sslmode=no-verify", Encryption::Unverified),
             ("postgres://a:b@127.0.0.1/c", Encryption::None),
+            ("mysql://a:b@127.0.0.1/c?useSSL=true", Encryption::Verified),
+            ("mysql://a:b@127.0.0.1/c?requireSSL=1", Encryption::Verified),
+            (
+                r#"mysql://a:b@127.0.0.1/c?ssl={"rejectUnauthorized":true}"#,
+                Encryption::Verified,
+            ),
             ("redis://:b@cache", Encryption::None),
         ] {
             let url = DatabaseUrl::parse(text).expect(text);

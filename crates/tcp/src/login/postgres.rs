@@ -106,6 +106,9 @@ async fn authenticate(client: &mut Peer, server: &mut Upstream<'_>) -> Result<()
     for _ in 0..MESSAGES_MAX {
         let header: [u8; 5] = server.peer.take_array().await?;
         let [tag, length @ ..] = header;
+        if !b"RENv".contains(&tag) {
+            return Err(LoginError::malformed("the server's answer"));
+        }
         let body_bytes = (u32::from_be_bytes(length) as usize).checked_sub(4);
         let body = server.peer.take(body_bytes.unwrap_or(usize::MAX)).await?;
         if tag != b'R' {

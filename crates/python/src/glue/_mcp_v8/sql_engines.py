@@ -1,5 +1,7 @@
 """Defaults with which SQLAlchemy, and so `pandas.read_sql`, works with a plain database URL, and Django's ORM in a cell."""
 
+import re
+from collections.abc import Mapping
 from contextlib import suppress
 from functools import wraps
 from typing import Any, NoReturn
@@ -11,6 +13,7 @@ DEFAULT_DIALECTS = {
     "mysql": "sqlalchemy.dialects.mysql.pymysql",
     "mariadb": "sqlalchemy.dialects.mysql.pymysql",
 }
+NAMED_PARAMETER = re.compile(r"%%|%\(([^)]+)\)s")
 
 
 def patch_dialects(module: Any) -> None:
@@ -19,12 +22,20 @@ def patch_dialects(module: Any) -> None:
 
 
 def patch_pg8000_dialect(module: Any) -> None:
-    """pg8000 fails to close a lost connection, and the pool would log that with a traceback."""
+    def execute(_dialect: object, cursor: Any, statement: str, parameters: object, _context: object = None) -> None:
+        """Accepts `%(name)s` as psycopg does, for which pg8000 stands in."""
+        if not isinstance(parameters, Mapping) or not parameters:
+            cursor.execute(statement, parameters)
+            return
+        values = [parameters[match[1]] for match in NAMED_PARAMETER.finditer(statement) if match[1]]
+        cursor.execute(NAMED_PARAMETER.sub(lambda match: "%s" if match[1] else match[0], statement), values)
 
     def close(dialect: Any, connection: Any) -> None:
+        """pg8000 fails to close a lost connection, and the pool would log that with a traceback."""
         with suppress(dialect.loaded_dbapi.InterfaceError):
             connection.close()
 
+    module.PGDialect_pg8000.do_execute = execute
     module.PGDialect_pg8000.do_close = close
 
 

@@ -51,6 +51,7 @@ pub(super) async fn settle(
         }
         None => None,
     };
+    let is_answered = answer.is_some();
     let has_rule = |wanted| doubts.iter().any(|(_, rule)| *rule == wanted);
     let decision = match answer {
         Some(Value::String(answer)) if answer == "again" && !program.cancelling => OnUnknown::Again,
@@ -71,7 +72,10 @@ pub(super) async fn settle(
             OnUnknown::Reject => return Ok(ConnectionVerdict::End(format!("the task {known}"))),
             OnUnknown::Ask => table.connections_in_doubt.extend(names),
             OnUnknown::Again => {
-                table.connections_in_doubt.clear();
+                // The warning is stored only with the next step, so until then the record must keep its cause.
+                if is_answered {
+                    table.connections_in_doubt.clear();
+                }
                 table.connections.warn(format!(
                     "the task {known}, and twice, because it resumed from that step; `unknown` in the host's [net] rule \
                      decides about that"

@@ -2,11 +2,10 @@
 // go on with them. `crates/tcp/src/DESIGN.md` has the rules.
 
 const { TCP, ask } = require("internal:ask");
-const { packagesIn } = require("internal:packages/refusals");
-const { getActiveTimer } = require("ext:deno_node/internal/timers.mjs");
+const { isDriverTimer } = require("internal:net/tcp/driver_timers");
 
 const { PROGRAM, addTimer, keepTimers, removeTimer, resumeKeptTimers, suspendKeptTimers } = internal;
-const { fileOfFunction, shared, untrackedNowMs: nowMs } = host;
+const { shared, untrackedNowMs: nowMs } = host;
 
 // Bits of `internal.pending`.
 const HAS_TIMEOUT = 2;
@@ -40,20 +39,6 @@ let endTimer;
 const clearEndTimer = () => {
   if (endTimer !== undefined) removeTimer(endTimer);
   endTimer = undefined;
-};
-
-/**
- * Whether a timer is one with which a driver expires, checks or reconnects its connections. A timer that resolves a
- * promise has a callback without a file, and stays an ordinary one, because code waits for it.
- * @param {number} id
- * @param {boolean} isReferenced
- */
-const isDriverTimer = (id, isReferenced) => {
-  const callback = getActiveTimer(id)?._onTimeout;
-  if (typeof callback !== "function") return false;
-  const file = fileOfFunction(callback);
-  if (file === undefined) return !isReferenced || callback.name.startsWith("bound ");
-  return !isReferenced || packagesIn(`${file}`).length > 0;
 };
 
 /** Whether a program must stay on its node for a connection. @param {number} bits */

@@ -18,6 +18,8 @@ class TCP extends StreamHandle {
   #binding = undefined;
   /** Set if the node holds the connection. @type {{ name: string, connection: Net.TcpConnection } | undefined} */
   #outbound = undefined;
+  /** The files whose code has created the socket. By the time it connects, they are no longer on the stack. */
+  #creators = internal.features().tcp === undefined ? "" : `${host.filesOnStack()}`;
 
   /** The name under which the node has connected, if it holds the connection. */
   get remoteName() {
@@ -108,6 +110,7 @@ class TCP extends StreamHandle {
   /** @param {Net.Request} request @param {string} name @param {Net.SocketAddress} remote */
   #connectOutbound(request, name, remote) {
     const { TcpConnection } = require("internal:net/tcp/connection");
+    require("internal:net/tcp/driver_timers").addDriver(this.#creators);
     const connection = new TcpConnection(name, remote.port, (/** @type {Error | undefined} */ error) => {
       if (error === undefined) this.completeConnect(request);
       else this.fail(error);

@@ -280,7 +280,7 @@ impl Builder {
         // Bubblewrap itself has an empty environment: `LD_PRELOAD` would run code before the confinement.
         let environment = shared
             .package_managers
-            .environment(&shared.base_environment, spec);
+            .environment(&shared.environment(), spec);
         for (name, value) in environment.iter().chain(&spec.env) {
             self.add(["--setenv", name, value]);
         }

@@ -89,6 +89,12 @@ struct Shared {
 }
 
 impl Shared {
+    /// The variables that every command gets now.
+    fn environment(&self) -> BTreeMap<String, String> {
+        let logins = self.tcp_ports.variables(&self.egress);
+        logins.chain(self.base_environment.clone()).collect()
+    }
+
     /// The addresses of the proxy: the one for HTTP, and then those of `tcp_ports`.
     fn listen_addresses(&self) -> Vec<SocketAddrV4> {
         if self.config.allow_net.is_empty() {
@@ -122,19 +128,13 @@ impl Sandbox {
         };
         let policy = Arc::new(Policy::new(&net));
         let tcp_ports = Arc::new(TcpPorts::new(&config, &policy, &egress));
-        let mut base_environment = layout::base_environment(&config);
-        for (name, url) in &tcp_ports.variables {
-            base_environment
-                .entry(name.clone())
-                .or_insert_with(|| url.clone());
-        }
         let is_root = rustix::process::geteuid().is_root();
         let sandbox = Self(Arc::new(Shared {
             bubblewrap,
             lacks_disable_userns,
             host_ids: is_root.then_some((config.user_id, config.group_id)),
             layout,
-            base_environment,
+            base_environment: layout::base_environment(&config),
             package_managers: PackageManagers::new(&config),
             seccomp_filters: seccomp_filters.map_err(|it| StartError::Seccomp(it.to_string()))?,
             cgroups,

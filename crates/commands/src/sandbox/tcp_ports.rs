@@ -25,8 +25,6 @@ pub(super) struct TcpPort {
 #[derive(Debug, Default)]
 pub(super) struct TcpPorts {
     pub ports: Vec<TcpPort>,
-    /// The environment variables of the logins whose hosts commands may reach.
-    pub variables: Vec<(String, String)>,
 }
 
 impl TcpPorts {
@@ -37,7 +35,6 @@ impl TcpPorts {
             let to = &login.url.destination;
             if policy.has_tcp_entry(to) {
                 all.add(Host::Domain(&login.host), to.port);
-                all.variables.push((login.name.clone(), login.public_url()));
             }
         }
         for entry in config.allow_net.iter().filter(|entry| entry.is_tcp) {
@@ -70,6 +67,16 @@ impl TcpPorts {
                 host: name,
             });
         }
+    }
+
+    /// The environment variables of the logins that have a listener. A secret's file may have changed since the start.
+    pub fn variables(&self, egress: &Egress) -> impl Iterator<Item = (String, String)> {
+        let logins = egress.secrets().logins().into_iter();
+        logins.filter_map(|mut login| {
+            let listener = self.ports.iter().find(|port| port.host == login.host)?;
+            login.url.destination.port = listener.address.port();
+            Some((login.name.clone(), login.public_url()))
+        })
     }
 
     /// The lines for `/etc/hosts`.

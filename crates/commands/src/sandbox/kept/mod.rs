@@ -118,7 +118,7 @@ impl KeptSandbox {
         let shared = &self.sandbox.0;
         let mut env = shared
             .package_managers
-            .environment(&shared.base_environment, &spec);
+            .environment(&shared.environment(), &spec);
         env.extend(spec.env);
         env.insert("PWD".to_owned(), spec.cwd.clone());
         let program = Program {

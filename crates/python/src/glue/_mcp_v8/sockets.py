@@ -226,10 +226,13 @@ def patch_socket(module: Any) -> None:
             _detached[descriptor] = stream
         return descriptor
 
-    def initialize(sock: socket.socket, *args: object, **options: object) -> None:
-        real_initialize(sock, *args, **options)
-        if (stream := _detached.pop(sock.fileno(), None)) is not None:
-            streams[sock] = stream
+    def initialize(sock: socket.socket, family: int = -1, type: int = -1, proto: int = -1, fileno: int | None = None) -> None:
+        if fileno is None or fileno not in _detached:
+            real_initialize(sock, family, type, proto, fileno)
+            return
+        # CPython would ask the descriptor for these, which Emscripten cannot answer.
+        real_initialize(sock, socket.AF_INET, socket.SOCK_STREAM, 0, fileno)
+        streams[sock] = _detached.pop(fileno)
 
     def dup(sock: socket.socket) -> socket.socket:
         copy: socket.socket = real_dup(sock)

@@ -130,7 +130,7 @@ def check_job(job, *, has_login, node):
     node.client.call(f"/api/sessions/{fork}", method="DELETE")
     expect(job.check, expected_check)
 
-    assert run(BUSY_LOOPS[job.language], timeout_ms=500)["status"] == "timed_out"
+    assert run(BUSY_LOOPS[job.language], timeout_ms=2000)["status"] == "timed_out"
     expect_loss("a killed run")
 
     servers.close_connections(server)

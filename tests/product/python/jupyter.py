@@ -1,10 +1,10 @@
 """Runs cells in a native Jupyter kernel and in a session, and gives their outcomes one form."""
 
+import hashlib
 import json
 import tempfile
 from pathlib import Path
 
-from tests.harness.fixture_cache import cache_key
 from tests.harness.python_runtime import cached_directory
 
 from .references import native_programs, output_of
@@ -21,24 +21,31 @@ def native_python(packages=()):
         output_of(native_programs() / "python", "-m", "venv", "--system-site-packages", "--without-pip", directory)
         output_of(directory / "bin/python", "-m", "pip", "install", "--no-compile", "--only-binary=:all:", *KERNEL_PACKAGES, *packages)
 
-    key = cache_key(Path(__file__), Path(__file__).with_name("references.py"))
-    return cached_directory(f"kernel-{key}-{len(packages)}", install) / "bin/python"
+    key = hashlib.sha256(repr((native_programs().parents[1].name, KERNEL_PACKAGES, packages)).encode()).hexdigest()[:12]
+    return cached_directory(f"kernel-{key}", install) / "bin/python"
 
 
 def run_natively(cells, directory, packages=()):
+    """The kernel has only loopback, and can write only to `directory` and to its own files."""
     python = native_python(packages)
+    fonts = python.parents[1] / "matplotlib"
+    fonts.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory() as home:
+        sandbox = ["bwrap", "--unshare-all", "--die-with-parent", "--ro-bind", "/", "/"]
+        sandbox += ["--dev", "/dev", "--proc", "/proc", "--tmpfs", "/run"]
+        sandbox += [word for path in (home, directory, fonts) for word in ("--bind", path, path)]
         environment = {
             "HOME": home,
+            "TMPDIR": home,
             "PATH": f"{python.parent}:/usr/bin:/bin",
-            "SHELL": "/bin/sh",
+            "SHELL": "/bin/bash",
             "LANG": "C.UTF-8",
             "TZ": "UTC",
             "PYTHONHASHSEED": "0",
-            "MPLCONFIGDIR": str(python.parents[1] / "matplotlib"),
+            "MPLCONFIGDIR": str(fonts),
         }
         # Without -P, this directory's modules would hide those of the same name.
-        command = python, "-P", Path(__file__).with_name("kernel_driver.py")
+        command = *sandbox, python, "-P", Path(__file__).with_name("kernel_driver.py")
         outcomes = json.loads(output_of(*command, input=json.dumps(cells), cwd=directory, env=environment))
     return json.loads(json.dumps(outcomes).replace(str(directory), "/workspace"))
 

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import re
 import subprocess
 import tempfile
 from pathlib import Path
@@ -173,7 +174,13 @@ class CommandLine(HabitTest):
             self.assertEqual((done.returncode, text in done.stderr), (2, True), done)
 
 
-class Signals(HabitTest):
+class Options(HabitTest):
+    def test_an_unknown_option_of_a_tool_call_warns_once(self):
+        code = "for (const n of [1, 2]) await tools.shop.read_item({item_id: 'a'}, {timeout: n, raw: true});"
+        code += "await searchTools('a', {max: 1}); 0"
+        output = self.alice.run(code, language="javascript")["output"]
+        self.assertEqual(re.findall("no option `(.*)`", output), ["timeout", "max"], output)
+
     def test_an_unknown_option_of_javascript_is_not_ignored(self):
         for key in "timeout_ms", "timeoutMs", "deadline", "abortSignal", "Schema":
             task = plain_node().client.task(f"await signal('a', {{{key}: 100}})", language="javascript").end()

@@ -113,6 +113,20 @@ class Scripts(HabitTest):
         for code in *BUFFERED, *AT_EXIT:
             self.assertEqual(self.result("python('-c', input); text = open('o').read(); os.remove('o'); text", input=code), "abc", code)
 
+    def test_an_uncaught_error_ends_a_script_as_natively(self):
+        for code, outcome in [
+            ("import sys; sys.excepthook = lambda kind, *_: print(kind.__name__); 1 / 0", [1, "ZeroDivisionError\n"]),
+            ("import sys; sys.excepthook = lambda *_: sys.exit(7); 1 / 0", [7, ""]),
+            ("raise KeyboardInterrupt", [-2, ""]),
+        ]:
+            self.assertEqual(self.result("python('-c', input)[:2]", input=code), outcome, code)
+
+    def test_a_new_event_loop_does_not_stop_the_cell(self):
+        code = "import asyncio; loop = asyncio.new_event_loop(); asyncio.set_event_loop(loop); "
+        code += "print(loop.run_until_complete(loop.create_task(asyncio.sleep(0, 1)))); loop.close()"
+        self.assertEqual(self.result("python('-c', input), await asyncio.sleep(0.01, 2)", input=code), [[0, "1\n", ""], 2])
+        self.assertEqual(self.result(f"{code}; await asyncio.sleep(0.01, 2)"), 2)
+
     def test_locks_are_released(self):
         self.cell("import sqlite3; sqlite3.connect('d.db').executescript('create table t (a)').connection.close()")
         for ending in [
@@ -146,6 +160,40 @@ class Scripts(HabitTest):
         ]:
             self.assertIs(self.result(runner, files=files), True, runner)
             self.assertEqual(self.result(observe), before, runner)
+
+    def test_entries_in_the_containers_of_libraries_are_undone(self):
+        self.cell("import calendar, copyreg, decimal, html.entities, logging, matplotlib, mimetypes, sqlite3, sysconfig")
+        self.cell("import tracemalloc, urllib.request, warnings")
+        for change, expression in [
+            ("import html.entities as e; e.name2codepoint['x'] = 1; del e.name2codepoint['amp']", "list(html.entities.name2codepoint)"),
+            ("from urllib.parse import uses_netloc; uses_netloc.append('s3')", "urllib.parse.urljoin('s3://a/b', 'c')"),
+            ("import os; os.supports_fd.add(len)", "len in os.supports_fd"),
+            ("import sysconfig; sysconfig._INSTALL_SCHEMES['posix_home']['data'] = 'x'", "sysconfig.get_path('data', 'posix_home')"),
+            ("import unittest; unittest.defaultTestLoader.testMethodPrefix = 'x'", "unittest.defaultTestLoader.testMethodPrefix"),
+            ("import logging; logging.addLevelName(20, 'NOTE')", "logging.getLevelName(20)"),
+            ("import logging; logging.captureWarnings(True)", "warnings.showwarning.__module__"),
+            ("import mimetypes; mimetypes.add_type('a/b', '.csv')", "mimetypes.guess_type('a.csv')"),
+            ("import sqlite3; sqlite3.register_adapter(list, str)", "len(sqlite3.adapters)"),
+            ("import csv; csv.register_dialect('excel', delimiter=';')", "csv.get_dialect('excel').delimiter"),
+            ("import calendar; calendar.setfirstweekday(6)", "calendar.weekheader(2)"),
+            ("import urllib.request as r; r.install_opener(r.OpenerDirector())", "urllib.request._opener"),
+            ("import matplotlib as m; m.colormaps.register(m.colormaps['gray'], name='own')", "'own' in matplotlib.colormaps"),
+            ("import decimal; decimal.DefaultContext.prec = 3", "decimal.Context()"),
+            ("import gc, tracemalloc; gc.set_threshold(5); tracemalloc.start()", "[gc.get_threshold(), tracemalloc.is_tracing()]"),
+            ("import copyreg; copyreg.dispatch_table[range] = print", "range in copyreg.dispatch_table"),
+        ]:
+            before = self.result(f"repr({expression})")
+            reply = self.cell("python('-c', input)", input=change)
+            self.assertEqual((reply["result"], reply.get("warnings")), ([0, "", ""], None), change)
+            self.assertEqual(self.result(f"repr({expression})"), before, change)
+        reply = self.cell("python('-c', 'import codecs; codecs.register_error(\"strict\", codecs.strict_errors)')")
+        self.assertIn("`codecs.register_error` stays in effect", reply["warnings"][0])
+
+    def test_what_a_library_registers_on_its_import_stays(self):
+        code = "from PIL import Image; Image.OPEN['OWN'] = Image.ID; import PIL.XbmImagePlugin"
+        self.assertEqual(self.result("python('-c', input)", input=code), [0, "", ""])
+        code = "from PIL import Image; 'OWN' in Image.OPEN, 'XBM' in Image.OPEN, 'XBM' in Image.ID"
+        self.assertEqual(self.result(code), [False, True, True])
 
     def test_a_change_at_import_time_applies_to_each_run_of_the_tests(self):
         files = {"test_a.py": "import math, os\nos.environ['A'] = 'b'\nmath.tau = 6\ndef test(): assert os.environ['A'] and math.tau == 6"}

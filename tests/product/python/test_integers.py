@@ -34,6 +34,8 @@ repr([np.arange(2), np.zeros(1, "int32"), np.array([np.int32(1)]), np.ones(1, "u
 np.searchsorted(a := np.array([3, 1, 2]), 2, sorter=a.argsort()) + np.random.binomial(a, 1) + (a.put(a[1:], 0) or a)
 [*((types := pd.DataFrame({"v": [1]}).dtypes) == int), *(types != "int"), *types.eq(int), pd.api.types.is_dtype_equal(types.v, int)]
 [c.dtype.name for s in [pd.Series([3, 1])] for c in (pd.cut(s, 2, labels=False), pd.factorize(s)[0], s.factorize()[0], s.argsort())]
+[c.dtype.name for i in [pd.Index([3, 1])] for c in (i.get_indexer([1]), i.get_indexer_for([1]), *i.get_indexer_non_unique([1, 2]))]
+[pd.MultiIndex.from_tuples([(1, 2)]).get_locs([1]).dtype.name, pd.date_range("2020", periods=2).indexer_at_time("0:00").dtype.name]
 [(s := pd.Series([2 * 10**9] * 2, dtype="Int32")).sum(), s.cumsum()[1], s.cummax()[1], s.max()]
 __import__("random").Random(1).sample(range(10**9, 10**10, 3), 3)
 [np.ones(2).view(int), (np.matrix([[10**5, 1]]) * 10**5).A1, np.multiply.outer([10**5], [10**5, 1])[0]]
@@ -97,6 +99,14 @@ filled = lil_array((1, 2), dtype=int)
 filled[0] = values
 [(m @ m.T).toarray().item() for m in (csr_array([values]), coo_matrix((values, ([0, 0], [0, 1]))), filled)]"""
         self.assertEqual(self.alice.result(code), [6_100_000_000] * 3)
+
+    def test_encoders_take_int_for_64_bits(self):
+        code = """
+import sklearn.base, sklearn.feature_extraction as extraction, sklearn.preprocessing as preprocessing
+encoders = (extraction.DictVectorizer(dtype=int), [{"a": 2**40}]), (preprocessing.OneHotEncoder(dtype=int), [["a"]])
+[int(sklearn.base.clone(encoder).fit_transform(data).toarray()[0, 0] * 2**20) for encoder, data in encoders] == [2**60, 2**20]
+"""
+        self.assertIs(self.alice.result(code), True)
 
     def test_distributions_take_integer_parameters(self):
         code = "from scipy import stats; stats.beta(30, 970).mean(), stats.randint(0, 50_001).mean(), stats.binom.rvs([5], 1, size=1)[0]"

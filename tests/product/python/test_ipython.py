@@ -69,7 +69,7 @@ MAGICS = [
         "%%capture\n%reset -f in",
         "_hidden = 1\n%reset -f\n'_hidden' in globals(), 'i' in globals()",
     ),
-    *("%reset -x", "%who_ls float ndarray", "%who_ls complex", "%cd -x"),
+    *("%reset -x", "%who_ls float ndarray", "%who_ls complex", "%cd -x", "%who float ndarray", "%whos float", "%run script.py #a # b"),
     *("%run script", "%run script.py -i 'a b' {i}", "%run script.py *.txt a.c*", "%run -n script.py", "%run -m script -n\ndefined"),
     *(
         "%run -i script.py\ni = 8\ncurrent()",
@@ -95,6 +95,8 @@ SHELL_MAGICS = [
     "lines = !printf 'a\\n\\n'; echo b >&2; echo\nlines",
     "%%bash -s {i} '{f}'\necho \"$2\" $1 {i}",
     "%%bash --out out --err err --no-raise-error\necho 1; echo 2 >&2; false",
+    *("!echo -e 'a\\tb'; echo 'c\\td'", "!cat missing &>/dev/null; echo $?", "!echo {{1..3}} a.{{csv,txt}}"),
+    *("lines = ![[ a ]] && echo b\nlines", "!true\nlines = !exit 1\n_exit_code", "%%sh\necho 'a\\tb'"),
     "%%bash -e\nfalse\necho continued",
     "%cp a.csv copy\n%mv copy moved\n%cat moved\n%rm moved",
 ]

@@ -174,8 +174,13 @@ class Figures(NotebookTest):
         reply = self.cell("plt.plot([1, 2]); plt.show(); plt.plot([2, 1]); plt.show(); 7")
         self.assertEqual((self.size(reply)[1], reply["result"], reply["output"]), (2 * height, 7, ""))
         self.assertEqual([self.size({"picture": picture})[1] for picture in reply["pictures"]], [height, height])
-        self.assertEqual(self.size(self.cell("plt.plot([1, 2]); plt.show(); plt.plot([1]); 1 / 0"))[1], height)
+        self.assertEqual(self.size(self.cell("plt.plot([1, 2]); plt.show(); plt.plot([2, 1]); 1 / 0"))[1], 2 * height)
         self.assertNotIn("picture", self.cell("1"))
+        self.assertEqual(self.cell("plt.title(r'$\\no_such_symbol$'); 1 / 0")["error"]["name"], "ZeroDivisionError")
+
+    def test_an_empty_figure_is_named(self):
+        reply = self.cell("import matplotlib.pyplot as plt\nplt.figure(figsize=(2, 1));")
+        self.assertEqual((reply["output"], "picture" in reply), ("<Figure size 200x100 with 0 Axes>\n", False))
 
     def test_image_data_inside_a_result_is_shown(self):
         setup = "from PIL import Image\npng = Image.new('L', (7, 5))._repr_png_()\n"

@@ -103,6 +103,9 @@ def run(source: str, input_json: str | None, result_bytes_max: int, is_last_run:
     except BaseException as error:
         reply = {"error": tracebacks.describe(error, cell, is_compiled=bool(state.code))}
         # The error matters more than the images, for which memory may be lacking.
+        if isinstance(error, Exception) and not isinstance(error, MemoryError):
+            with suppress(Exception):
+                _context.run(figures.show_remaining, None)
         with suppress(Exception):
             reply |= figures.take()
         figures.discard()

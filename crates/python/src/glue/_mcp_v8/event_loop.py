@@ -11,7 +11,7 @@ from inspect import isawaitable
 from typing import Any
 
 from _mcp_v8_core import schedule
-from pyodide.webloop import PyodideFuture, PyodideTask, WebLoop
+from pyodide.webloop import PyodideFuture, PyodideTask, WebLoop, WebLoopPolicy
 
 from . import operations, runs, texts
 from .timers import _result_of
@@ -41,6 +41,9 @@ def install() -> None:
     # Pyodide's version logs a failure as unhandled even if the code awaits the future later.
     WebLoop.create_future = lambda loop: PyodideFuture(loop=loop)
     WebLoop.run_until_complete = lambda _loop, future: wait(future)
+    # A second loop would become the running one, and the tasks of the first could not continue.
+    loop = asyncio.get_event_loop()
+    WebLoopPolicy.new_event_loop = lambda _policy: loop
     asyncio.run = _asyncio_run
 
 

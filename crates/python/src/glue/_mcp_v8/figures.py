@@ -281,7 +281,11 @@ def _show_open_figures() -> None:
         figure = manager.canvas.figure
         is_shown = not figure.stale and getattr(manager, "_has_been_shown", False)
         # The first child is the background. `plt.clf()` leaves a figure that has nothing else.
-        if len(figure.get_children()) > 1 and not is_shown:
+        if len(figure.get_children()) == 1:
+            # Jupyter prints this too. It reveals a `plt.figure(figsize=…)` that the next call has not used.
+            if is_inline:
+                print(repr(figure))
+        elif not is_shown:
             _show_figure(figure)
             manager._has_been_shown = True
             figure.stale = False

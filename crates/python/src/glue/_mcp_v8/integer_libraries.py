@@ -1,4 +1,4 @@
-"""Gives 64 bits to the integers that pandas and SciPy create from the user's types and lists."""
+"""Gives 64 bits to the integers that pandas, SciPy and scikit-learn create from the user's types and lists."""
 
 import sys
 from functools import wraps
@@ -8,7 +8,7 @@ import numpy as np
 
 from . import hooks
 from .integer_methods import adapt_methods
-from .widening import TOTAL_TYPES, Function, as_operand, computing, creating, for_user, is_narrow, native_dtype, typed
+from .widening import TOTAL_TYPES, Function, as_operand, computing, creating, for_user, is_narrow, native_dtype, typed, widen
 
 SPARSE_FORMATS = ("bsr", "coo", "csc", "csr", "dia", "dok", "lil")
 # These modules compute with the user's numbers, and pass no indexes to compiled code.
@@ -21,6 +21,12 @@ SCIPY_ARITHMETIC = {
     "scipy.signal": "convolve convolve2d correlate correlate2d",
     "scipy.ndimage": "convolve convolve1d correlate correlate1d",
 }
+# Estimators whose parameter `dtype` is the type of their output.
+TYPED_ESTIMATORS = {
+    "sklearn.feature_extraction": "DictVectorizer FeatureHasher",
+    "sklearn.feature_extraction.text": "CountVectorizer HashingVectorizer",
+    "sklearn.preprocessing": "OneHotEncoder OrdinalEncoder",
+}
 
 
 def install() -> None:
@@ -28,6 +34,8 @@ def install() -> None:
     hooks.after_import("scipy.sparse", _adapt_sparse)
     for name in SCIPY_ARITHMETIC:
         hooks.after_import(name, _adapt_arithmetic)
+    for name in TYPED_ESTIMATORS:
+        hooks.after_import(name, _adapt_estimators)
     for name in WIDE_MODULES:
         hooks.after_import(name, _treat_as_user)
 
@@ -41,14 +49,19 @@ def _treat_as_user(module: Any) -> None:
 def _indexing(function: Function) -> Function:
     """For a function of pandas whose first result holds positions or codes."""
 
-    def widen(value: Any) -> Any:
+    def widen_positions(value: Any) -> Any:
         return value.astype(np.int64) if getattr(value, "dtype", None) == np.intp else value
 
     def call(*args: object, **options: object) -> object:
         result = function(*args, **options)
-        return (widen(result[0]), *result[1:]) if type(result) is tuple else widen(result)
+        return (widen_positions(result[0]), *result[1:]) if type(result) is tuple else widen_positions(result)
 
     return call
+
+
+def _locating(function: Function) -> Function:
+    """For a function of pandas whose results all hold positions."""
+    return lambda *args, **options: widen(function(*args, **options))
 
 
 def _adapt_pandas(pandas: Any) -> None:
@@ -82,6 +95,9 @@ def _adapt_pandas(pandas: Any) -> None:
         adapt_methods(owner, "to_numpy", typed)
     for owner in pandas.Series, pandas.Index:
         adapt_methods(owner, "argmax argmin argsort factorize searchsorted", _indexing)
+    adapt_methods(pandas.Index, "get_indexer get_indexer_for get_indexer_non_unique", _locating)
+    adapt_methods(pandas.MultiIndex, "get_locs", _locating)
+    adapt_methods(pandas.DatetimeIndex, "indexer_at_time indexer_between_time", _locating)
     for name in "cut", "factorize", "qcut":
         setattr(pandas, name, for_user(getattr(pandas, name), _indexing))
 
@@ -102,6 +118,11 @@ def _initializing_sparse(initialize: Function) -> Function:
         initialize(matrix, data, *args, **options)
 
     return typed(initialize, call)
+
+
+def _adapt_estimators(module: Any) -> None:
+    for name in TYPED_ESTIMATORS[module.__name__].split():
+        adapt_methods(getattr(module, name), "__init__", typed)
 
 
 def _adapt_arithmetic(module: Any) -> None:

@@ -64,14 +64,11 @@ class Invocation(NamedTuple):
                 )
             return self.arguments
 
-    def words(self) -> list[str]:
-        return split_words(self.expanded())
-
     def parse(
         self, short: str = "", *long: str, operands_max: int | None = 0, words: list[str] | None = None
     ) -> tuple[dict[str, str], list[str]]:
         """Returns the options, which are described as for `getopt`, and the operands. Refuses any other argument."""
-        words = self.words() if words is None else words
+        words = split_words(self.expanded()) if words is None else words
         try:
             # Without a limit, the operands are another program's arguments.
             options, operands = (getopt.getopt if operands_max is None else getopt.gnu_getopt)(words, short, long)

@@ -20,6 +20,7 @@ TIMEIT_OPTIONS = re.compile(r"(-[oqtc]*([nrp]\s*\d+|v\s+\w+)\s*|-[oqtc]+\s+|-[oq
 NEUTRAL_EXTENSIONS = ("autoreload",)
 NEUTRAL_SETTINGS = ("InlineBackend.", "Completer.", "IPCompleter.")
 VARIABLE_TEXT_BYTES_MAX = 50
+NAMES_PER_LINE = 9
 
 _previous_directory: str | None = None
 
@@ -158,11 +159,15 @@ def _list_variables(call: Invocation) -> None:
     if not names:
         print("No variables match your requested type." if call.arguments else "Interactive namespace is empty.")
     elif call.name == "%who":
-        print(*names, sep="\t ")
+        for start in range(0, len(names) + 1, NAMES_PER_LINE):
+            print("".join(f"{name}\t " for name in names[start : start + NAMES_PER_LINE]))
     else:
-        for name in names:
-            value = call.frame.f_globals[name]
-            print(f"{name:10} {type(value).__name__:10}", *texts.describe(value, VARIABLE_TEXT_BYTES_MAX)[0].split())
+        values = [call.frame.f_globals[name] for name in names]
+        summaries = (" ".join(texts.describe(value, VARIABLE_TEXT_BYTES_MAX)[0].split()) for value in values)
+        rows = [("Variable", "Type", "Data/Info"), *zip(names, (type(value).__name__ for value in values), summaries, strict=True)]
+        name_width, type_width = (max(len(row[column]) for row in rows) + 3 for column in (0, 1))
+        heading, *lines = (f"{name:{name_width}}{kind:{type_width}} {summary}" for name, kind, summary in rows)
+        print(heading, "-" * len(heading), *lines, sep="\n")
 
 
 def _reset(call: Invocation) -> None:

@@ -41,7 +41,9 @@ class ProcessState:
         extra_paths = [os.path.join(directory, path) for path in environment.get("PYTHONPATH", "").split(":") if path]
         self.add(sys, argv=[""], path=extra_paths + [path for path in sys.path if path.startswith("/lib/")])
         self.add(sys, **dict.fromkeys([*STREAMS, *(f"__{name}__" for name in STREAMS)]), excepthook=sys.__excepthook__)
-        self.add(warnings, filters=list(warnings.filters))
+        self.add(warnings, filters=list(warnings.filters), showwarning=warnings.showwarning)
+        # `logging.captureWarnings` keeps the previous function here.
+        self.add(logging, _warnings_showwarning=vars(logging)["_warnings_showwarning"])
         self.add(logging.root, handlers=[], level=logging.WARNING)
         self.add(logging.root.manager, loggerDict={}, disable=logging.NOTSET)
         self.add(atexit, register=self._register, unregister=self._unregister)

@@ -5,6 +5,7 @@ import json
 import linecache
 import os
 import runpy
+import shlex
 import sys
 from io import StringIO
 from pathlib import Path
@@ -16,7 +17,8 @@ _MODULE_NAMES = ("__name__", "__file__", "__doc__", "__spec__", "__loader__", "_
 
 
 def run_file(call: Invocation) -> None:
-    words = call.words()
+    # Unlike for other magics, `#` starts no comment.
+    words = shlex.split(call.expanded())
     # The options end with the module's name.
     end = words.index("-m") + 2 if "-m" in words else len(words)
     options, operands = call.parse("ineGm:", operands_max=None, words=words[:end])

@@ -150,9 +150,14 @@ def _run_to_exit(arguments: list[str], state: ProcessState) -> int:
 
 def _exit_status(function: Callable[[], object], state: ProcessState) -> int:
     try:
-        function()
-    except ScriptTimeout, asyncio.CancelledError:
-        raise
+        try:
+            function()
+        except ScriptTimeout, asyncio.CancelledError, SystemExit:
+            raise
+        except BaseException as error:
+            # The script's hook may exit with a status of its own.
+            _report(error)
+            return -signal.SIGINT if isinstance(error, KeyboardInterrupt) else 1
     except SystemExit as request:
         if isinstance(request, ImmediateExit):
             state.exit_handlers.clear()
@@ -160,10 +165,15 @@ def _exit_status(function: Callable[[], object], state: ProcessState) -> int:
             return (request.code or 0) & 0xFF
         print(request.code, file=sys.stderr)
         return 1
-    except BaseException as error:
-        print(tracebacks.describe(error, "", is_compiled=True)["stack"], file=sys.stderr)
-        return 1
     return 0
+
+
+def _report(error: BaseException) -> None:
+    if sys.excepthook is not sys.__excepthook__:
+        with suppress(Exception):
+            sys.excepthook(type(error), error, error.__traceback__)
+            return
+    print(tracebacks.describe(error, "", is_compiled=True)["stack"], file=sys.stderr)
 
 
 def _usage_error(message: str) -> SystemExit:

@@ -10,6 +10,9 @@ from typing import Any, Self
 from . import commands, runs
 from .magic_calls import Invocation, UsageError, split_words
 
+# IPython starts the user's shell. Notebooks therefore rely on bash, and dash would misread `&>` or `echo -e` without an error.
+SHELL = "bash"
+
 
 class SList(list[str]):
     """The lines of a command's output, with the interface of IPython's class of this name."""
@@ -51,14 +54,13 @@ def _fields(line: str, *numbers: int) -> list[str]:
 
 def run_line(line: str) -> None:
     """Jupyter's commands write to a terminal, so their two streams are one."""
-    status = vars(builtins)["_exit_code"] = commands.call(line, shell=True, stderr=subprocess.STDOUT)
+    status = vars(builtins)["_exit_code"] = commands.call([SHELL, "-c", line], stderr=subprocess.STDOUT)
     if status:
         runs.current.warn_once(f"The command `{line[:200]}` exited with status {status}.")
 
 
 def capture(call: Invocation) -> SList:
-    done = commands.run(call.expanded(), shell=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-    vars(builtins)["_exit_code"] = done.returncode
+    done = commands.run([SHELL, "-c", call.expanded()], stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     return SList(done.stdout.decode(errors="replace").splitlines())
 
 
@@ -71,7 +73,8 @@ def run_script(call: Invocation) -> None:
     if operands and "-s" not in options:
         raise UsageError(f"{call.name}: put -s before the script's arguments")
     settings = [option for option in ("-e", "-x", "-u") if option in options]
-    words = ["bash", *settings, "-c", call.body, *(["bash", *operands] if operands else [])]
+    shell = call.name.removeprefix("%%")
+    words = [shell, *settings, "-c", call.body, *([shell, *operands] if operands else [])]
     done = commands.run(
         words, stdout=subprocess.PIPE if "--out" in options else None, stderr=subprocess.PIPE if "--err" in options else None
     )

@@ -31,6 +31,23 @@ const warn = (warnings = []) => {
   for (const warning of warnings) console.warn(warning);
 };
 
+/** The unknown options that the run has been told about. */
+let reported = { run: -1, keys: new Set() };
+
+/**
+ * This is no error, because frameworks pass their own context to a tool's function.
+ * @param {string} name @param {unknown} options @param {string} ownOption
+ */
+const warnOfUnknownOptions = (name, options, ownOption) => {
+  if (typeof options !== "object" || options === null) return;
+  if (reported.run !== shared[RUN]) reported = { run: shared[RUN], keys: new Set() };
+  for (const key of Object.keys(options)) {
+    if (key === "signal" || key === ownOption || reported.keys.has(key)) continue;
+    reported.keys.add(key);
+    warn([`${name}: there is no option \`${key}\`; the options are ${ownOption} and signal, such as AbortSignal.timeout(ms)`]);
+  }
+};
+
 /**
  * Asks the node for the full names of the tools. Nothing else runs until the servers have listed them.
  * @param {string} [server] all servers by default
@@ -70,6 +87,7 @@ const hasTool = (server, tool) => {
  * @returns {ToolFunction}
  */
 const toolFunction = (name, convert = unwrap) => async (values, options) => {
+  warnOfUnknownOptions(name, options, "raw");
   const reply = await callTool(name, values, options);
   finishedCalls++;
   return convert(name, reply, options?.raw === true);
@@ -143,6 +161,7 @@ exports.tools = computed(
  */
 exports.searchTools = async (query, options) => {
   if (typeof query !== "string") throw new TypeError("searchTools: the query must be a string");
+  warnOfUnknownOptions("searchTools", options, "limit");
   const found = parse(await send({ action: "search", query: query.slice(0, 1000).toWellFormed(), limit: options?.limit }, options));
   warn(found.warnings);
   return found.tools;

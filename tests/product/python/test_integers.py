@@ -34,6 +34,7 @@ repr([np.arange(2), np.zeros(1, "int32"), np.array([np.int32(1)]), np.ones(1, "u
 np.searchsorted(a := np.array([3, 1, 2]), 2, sorter=a.argsort()) + np.random.binomial(a, 1) + (a.put(a[1:], 0) or a)
 [*((types := pd.DataFrame({"v": [1]}).dtypes) == int), *(types != "int"), *types.eq(int), pd.api.types.is_dtype_equal(types.v, int)]
 [c.dtype.name for s in [pd.Series([3, 1])] for c in (pd.cut(s, 2, labels=False), pd.factorize(s)[0], s.factorize()[0], s.argsort())]
+[np.random.randint(1, 5, 2, dtype="l").dtype.name, *(np.zeros(1, code).dtype.name for code in "lnpLNP")]
 [c.dtype.name for i in [pd.Index([3, 1])] for c in (i.get_indexer([1]), i.get_indexer_for([1]), *i.get_indexer_non_unique([1, 2]))]
 [pd.MultiIndex.from_tuples([(1, 2)]).get_locs([1]).dtype.name, pd.date_range("2020", periods=2).indexer_at_time("0:00").dtype.name]
 [(s := pd.Series([2 * 10**9] * 2, dtype="Int32")).sum(), s.cumsum()[1], s.cummax()[1], s.max()]

@@ -178,6 +178,9 @@ class Figures(NotebookTest):
         self.assertNotIn("picture", self.cell("1"))
         self.assertEqual(self.cell("plt.title(r'$\\no_such_symbol$'); 1 / 0")["error"]["name"], "ZeroDivisionError")
 
+    def test_a_result_is_described_before_its_figure_is_drawn(self):
+        self.assertEqual(self.cell("import matplotlib.pyplot as plt\nplt.ylabel('y')")["result_text"], "Text(0, 0.5, 'y')")
+
     def test_an_empty_figure_is_named(self):
         reply = self.cell("import matplotlib.pyplot as plt\nplt.figure(figsize=(2, 1));")
         self.assertEqual((reply["output"], "picture" in reply), ("<Figure size 200x100 with 0 Axes>\n", False))

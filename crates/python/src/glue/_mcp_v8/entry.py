@@ -193,11 +193,12 @@ def _evaluate(source: str, state: runs.Run) -> object:
 
 
 def _describe_result(value: object, state: runs.Run) -> dict[str, object] | None:
+    # Drawing a figure changes the text of its parts.
+    text, is_truncated = ("None", False) if value is None else texts.describe(value, state.result_bytes_max)
     figures.show_remaining(value)
     images = figures.take()
     if value is None and not images:
         return None
-    text, is_truncated = texts.describe(value, state.result_bytes_max)
     reply: dict[str, object] = {"text": text}
     if value is not None:
         _builtins["_"] = _detached(value)

@@ -15,7 +15,10 @@ type Function = Callable[..., Any]
 type Adapter = Callable[[Function], Function]
 
 WIDE_BYTES = 8
-NATIVE_TYPES = dict.fromkeys(("int", "int_", "intp", "long"), np.int64) | dict.fromkeys(("uint", "uintp", "ulong"), np.uint64)
+NATIVE_TYPES = {
+    **dict.fromkeys(("int", "int_", "intp", "long", "l", "n", "p"), np.int64),
+    **dict.fromkeys(("uint", "uintp", "ulong", "L", "N", "P"), np.uint64),
+}
 TOTAL_TYPES = {"b": np.int64, "i": np.int64, "u": np.uint64}
 
 _NEUTRAL_TYPES = frozenset({type(None), bool, int, float, str, range, slice, np.bool, np.int64, np.float64})

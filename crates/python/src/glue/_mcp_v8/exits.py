@@ -22,7 +22,7 @@ type Variable = tuple[dict[str, Any], str]
 
 
 def install() -> None:
-    register = atexit.register
+    register = _atexit.register
 
     @wraps(register)
     def register_for_run(function: Callable[..., object], /, *args: object, **options: object) -> object:

@@ -55,12 +55,13 @@ PIECES = [*SHELL_PIECES, "$$i", "$$", "$$$i", "'$$2'", "'", "{", "}", "$", "#", 
 WRAPPERS = ["{}", "if i:\n    {}", "for i in 1, 2:\n    {}\ni = 1", "def g(i, f='local'):\n    {}\ng(5)", "s = '''\n!no\n'''\n{}"]
 # These run without a shell too.
 MAGICS = [
-    *("%ls *.csv", "%ls sub", "%ls sub a.csv", "%ls -a sub", "ls sub", "pwd", "%cat a.csv", "!cat *.csv | head -2", "!ls 'my d'*"),
+    *("%ls *.csv", "%ls sub", "%ls sub a.csv", "%ls -a sub", "ls sub", "pwd", "%cat a.csv", "!cat *.csv | tail -2", "!ls 'my d'*"),
     *(
         "%cd sub\n%cd -",
         "%cd -q sub\nhere = %pwd\n%cd ..\nhere",
         "%mkdir made\nos.rmdir('made')",
         "!grep -i c a.csv",
+        "!head -2 a.csv",
         "!cat a.csv | grep -v 10",
     ),
     *("%env A=b c", "%env A b c", "%env A = {i}\n%env A", "%env A b=c", "%env UNSET", "%set_env A=='b'", "%pwd # comment"),

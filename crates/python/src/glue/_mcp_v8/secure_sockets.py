@@ -70,6 +70,11 @@ def do_handshake(sock: Any, block: bool = False) -> None:
     try:
         stream.wait("secure", sock.gettimeout() or None)
         stream.check()
+        # The node would use its own roots.
+        if options["verifies"] and not (options["ca"] or options["keeps_roots"]) and _session(sock)["certificate"]:
+            import ssl
+
+            raise ssl.SSLCertVerificationError(1, "certificate verify failed: the context has no CA; call its load_default_certs()")
     except BaseException:
         sock.close()
         raise

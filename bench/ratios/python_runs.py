@@ -14,7 +14,7 @@ from pathlib import Path
 
 import footprint
 import peers
-from harness import Client
+from harness import Client, ratios
 from python_systems import PYODIDE_RUNNER, Sample, System, long_lived, on_node, process_per_run
 
 from tests.harness.python_runtime import runtime_directory
@@ -86,6 +86,25 @@ def small_runs(node: Node, rounds: int) -> list[Row]:
         ("CPU of a small session run, against JavaScript", f"{total:.1f} (workers alone: {workers:.1f})", "at most 4"),
         ("A small run's delta", f"{delta_kb['python']:.1f} KB", "at most 8 KB"),
     ]
+
+
+def against_baseline(nodes: dict[str, Node], rounds: int) -> None:
+    """Each round has new sessions, because two processes of one binary can differ for as long as they run."""
+    rows = []
+    for kind, (code, runs) in {SESSION: ("n += 1; n", SMALL_RUNS), STATELESS: (SMALLEST, 50)}.items():
+        samples: Rounds = {build: [] for build in nodes}
+        for index in range(rounds):
+            for build in sorted(nodes, reverse=index % 2 == 1):
+                system = on_node(nodes[build], **({"session": f"round-{index}"} if kind == SESSION else {}))
+                system.run("n = 0")
+                system.measure(code, runs)
+                samples[build].append(system.measure(code, runs))
+        for label, part in ("workers", "workers_ms"), ("node and workers", "total_ms"):
+            current, baseline = ([getattr(sample.cpu, part) for sample in samples[build]] for build in ("current", "baseline"))
+            quotients = ratios(current, baseline)
+            medians = (f"{statistics.median(values):.2f}" for values in (current, baseline, quotients))
+            rows.append((f"{kind}, {label}", *medians, f"{min(quotients):.2f} to {max(quotients):.2f}"))
+    print_table("CPU time of a small run", ("Measure", "Current, ms", "Baseline, ms", "Ratio", "Range"), rows)
 
 
 def session_memory(node: Node) -> list[Row]:
@@ -174,18 +193,27 @@ def scripts(node: Node, native: Path, python: Path, rounds: int) -> list[Row]:
     ]
 
 
+def python_node(program: str) -> Node:
+    node = Node(program, "--python", "--config=config.toml")
+    (node.directory / "config.toml").write_text(f'[python]\nruntime = "{runtime_directory()}"\n')
+    return node
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", help="the mcp-v8 binary")
+    parser.add_argument("--baseline", help="an older binary; compares only the small runs of the two, in five times as many rounds")
     parser.add_argument("--rounds", type=int, default=3)
     arguments = parser.parse_args()
+    if arguments.baseline:
+        with python_node(arguments.program) as current, python_node(arguments.baseline) as baseline:
+            against_baseline({"current": current, "baseline": baseline}, 5 * arguments.rounds)
+        return
     # Native imports must use cached bytecode, and idle BLAS threads must not add CPU time.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     os.environ["OPENBLAS_NUM_THREADS"] = "1"
     native, python = install_references()
-    node = Node(arguments.program, "--python", "--config=config.toml")
-    (node.directory / "config.toml").write_text(f'[python]\nruntime = "{runtime_directory()}"\n')
-    with node:
+    with python_node(arguments.program) as node:
         setup = on_node(node).measure(SMALLEST)
         print(f"The template took {setup.wall_ms / 1000:.0f} s, and {setup.cpu.total_ms / 1000:.0f} s of CPU time.\n", flush=True)
         goals = [*small_runs(node, arguments.rounds), *session_memory(node), *scripts(node, native, python, arguments.rounds)]

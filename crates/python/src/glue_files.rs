@@ -96,6 +96,7 @@ const FILES: &[(&str, &str)] = embed![
     "local_time.js",
     "location.js",
     "main.js",
+    "monotonic_clock.js",
     "open_files.js",
     "operations.js",
     "overflows.js",

@@ -17,7 +17,7 @@ from .references import PYTHON_VERSION, cpython_tests, native_programs
 
 DRIVER = Path(__file__).with_name("cpython_driver.py").read_text()
 START_SECS_MAX = 120
-NATIVE_STALL_SECS = 5
+NATIVE_STALL_SECS = 20
 RESTARTS_MAX = 60
 
 

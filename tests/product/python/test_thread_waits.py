@@ -29,6 +29,10 @@ class ThreadWaits(PythonTest):
             ("ThreadPoolExecutor().submit(queue.Queue().get);", "would never end"),
             ("ThreadPoolExecutor().submit(queue.Queue().get, timeout=0.05);", "timed out while it waited"),
             ("time.process_time(); time.sleep(0.01); time.process_time()", "measures elapsed time"),
+            ("pool = ThreadPoolExecutor(1); pool.submit(time.sleep, 0.2); pool.submit(int).result(0.05)", "longer than its timeout"),
+            ("os.times();", "does not measure"),
+            ("import subprocess; subprocess.run(['python', '-c', 'import os; os.getpid()']);", "process ids of its caller"),
+            ("ProcessPoolExecutor().submit(lambda: os.getpid());", "process ids of its caller"),
             ("os.putenv('A', 'b')", "Change os.environ"),
         ):
             with self.subTest(code):
@@ -39,6 +43,7 @@ class ThreadWaits(PythonTest):
     def test_ordinary_use_does_not_warn(self):
         code = """
             os.environ["A"] = "b"
+            ThreadPoolExecutor().submit(lambda: os.getpid())
             start = time.process_time()
             with ThreadPoolExecutor() as pool:
                 futures = [pool.submit(abs, -1)]
@@ -57,12 +62,64 @@ class ThreadWaits(PythonTest):
             ("threading.Barrier(2).wait()", "would never end"),
             ("threading.Semaphore(0).acquire()", "would never end"),
             ("Future().result()", "would never end"),
+            ("lock = threading.Lock()\nwith lock: ThreadPoolExecutor().submit(lock.acquire).result()", "would never end"),
+            ("signal.pause()", "receives no signals"),
             ("signal.alarm(1)", "no timer signals"),
             ("signal.setitimer(signal.ITIMER_REAL, 1)", "no timer signals"),
             ("async def again(): asyncio.run(again())\nasyncio.run(again())", "nested more than"),
         ):
             with self.subTest(code):
                 self.assertIn(cause, self.reply(code)["error"]["message"])
+
+    def test_a_call_that_polls_forever_names_the_cause_before_the_time_limit(self):
+        code = "stop = threading.Event()\ndef work():\n    while not stop.wait(0.01): pass\nThreadPoolExecutor().submit(work)\nstop.set()"
+        reply = self.alice.run(IMPORTS + code, timeout_ms=5000)
+        self.assertEqual(reply["error"]["code"], "timeout")
+        self.assertIn("The sandbox has no threads", reply["output"])
+
+    def test_calls_complete_in_the_order_that_threads_would_give(self):
+        code = """
+            def orders(pool):
+                def submit():
+                    return [pool.submit(time.sleep, secs) for secs in (1, 0)]
+                futures = submit()
+                yield [futures.index(future) for future in as_completed(futures)]
+                futures = submit()
+                yield futures[0] in wait(futures, return_when=FIRST_COMPLETED).done
+            [list(orders(ThreadPoolExecutor(count))) for count in (1, 2)]
+        """
+        self.assert_quiet_result(code, [[[0, 1], True], [[1, 0], False]])
+
+    def test_locks_keep_the_executor_calls_of_several_tasks_apart(self):
+        code = """
+            async def count(lock):
+                total = 0
+                def add():
+                    nonlocal total
+                    with lock:
+                        before = total
+                        time.sleep(0.01)
+                        total = before + 1
+                await asyncio.gather(*(asyncio.to_thread(add) for _ in range(4)))
+                return total
+            locks = threading.Lock(), threading.RLock(), threading.Semaphore(), threading.Condition()
+            with locks[1], locks[1], locks[3]:
+                locks[3].wait(0.01)
+            [[await count(lock) for lock in locks], isinstance(locks[0], threading.Lock)]
+        """
+        self.assert_quiet_result(code, [[4, 4, 4, 4], True])
+
+    def test_timers_with_one_deadline_fire_together(self):
+        code = """
+            loop, seen = asyncio.get_running_loop(), []
+            deadline, woken = loop.time() + 0.5, asyncio.Event()
+            loop.call_at(deadline, woken.set)
+            timers = [loop.call_at(deadline, seen.append, number) for number in range(4)]
+            timers[1].cancel()
+            await woken.wait()
+            sorted(seen)
+        """
+        self.assert_quiet_result(code, [0, 2, 3])
 
     def test_a_task_can_end_a_wait(self):
         code = """

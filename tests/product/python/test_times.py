@@ -3,6 +3,7 @@
 import json
 import os
 import random
+import time
 from datetime import UTC, datetime, timedelta
 from functools import cache
 from textwrap import dedent
@@ -160,6 +161,18 @@ text = "%-d %^b %l%P %Q"
             [int(hour), time.localtime(0).tm_hour, time.tzname]
         """)
         self.assertEqual(self.alice.result(code), [9, 0, ["UTC", "UTC"]])
+
+    def test_mktime_notices_a_new_zone(self):
+        self.assertEqual(self.alice.result("import os, time\nos.environ['TZ'] = 'Asia/Tokyo'\ntime.mktime((1970, 1, 2, 0, 0, 0, 0, 0, -1))"), 54_000)
+
+    def test_monotonic_clocks_count_the_time_between_runs(self):
+        readings = "[time.time(), time.monotonic(), time.perf_counter()]"
+        before = self.alice.result(f"import time\n{readings}", session=self.session)
+        time.sleep(3)
+        after = self.alice.result(readings, session=self.session)
+        wall_secs, *others = (end - start for start, end in zip(before, after, strict=True))
+        for secs in others:
+            self.assertAlmostEqual(secs, wall_secs, delta=1.5)
 
     def test_an_unknown_zone_warns(self):
         reply = self.alice.run("import os, time\nos.environ['TZ'] = 'Europe/Bonn'\ntime.tzset()\ntime.timezone")

@@ -43,6 +43,7 @@ declare namespace Bridge {
   interface EmscriptenModule {
     ERRNO_CODES: Record<string, number>;
     HEAP32: Int32Array;
+    HEAP64: BigInt64Array;
     HEAPU8: Uint8Array;
     HEAPU32: Uint32Array;
     SYSCALLS: { getStr(address: number): string };

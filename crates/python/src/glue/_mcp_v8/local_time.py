@@ -27,6 +27,7 @@ _is_plain = lru_cache(64)(re.compile(r"(?:[^%]|%[aAbBcdDeFHIjmMnprRSTxXyY%])*+")
 # As in CPython, a null or non-ASCII character ends a directive.
 _ASCII_RUN = re.compile(r"%[\x01-\x7f]*")
 _original_strftime = time.strftime
+_original_mktime = time.mktime
 
 PADDED_YEARS = {"%Y": "%4Y", "%G": "%4G", "%C": "%2C", "%F": "%4Y-%m-%d"}
 # Later times, such as nanoseconds that are taken for seconds, have years of more than 32 bits.
@@ -44,7 +45,8 @@ _setting = ""
 
 
 def install() -> None:
-    vars(time).update(strftime=update_wrapper(strftime, _original_strftime), tzset=tzset, tzname=("UTC", "UTC"))
+    vars(time).update(strftime=staticmethod(update_wrapper(strftime, _original_strftime)), tzset=tzset, tzname=("UTC", "UTC"))
+    vars(time)["mktime"] = staticmethod(update_wrapper(mktime, _original_mktime))
     for name in "localtime", "gmtime", "ctime":
         vars(time)[name] = _checking_range(vars(time)[name])
 
@@ -80,6 +82,12 @@ def strftime(format: str, moment: Any = ..., /) -> str:  # noqa: A002 (CPython's
     offset_secs = getattr(moment, "tm_gmtoff", None) or 0
     fields = year, max(month - 1, 0), day or 1, hour, minute, second, (weekday + 1) % 7, max(year_day - 1, 0), summer_flag, offset_secs
     return _ASCII_RUN.sub(lambda match: format_time(match[0], abbreviation, *fields), format)
+
+
+def mktime(moment: Any, /) -> float:
+    # Unlike the other functions of glibc, this one notices a change of TZ by itself.
+    tzset()
+    return _original_mktime(moment)
 
 
 def tzset() -> None:

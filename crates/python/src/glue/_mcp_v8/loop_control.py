@@ -76,7 +76,7 @@ def _stop(loop: Any) -> None:
 def _run_in_executor(loop: Any, _executor: object, function: Callable[..., object], *args: object) -> asyncio.Future[Any]:
     """Calls the function in a task of its own, so that a timeout can end the wait for it.
 
-    The calls of one task take turns. If they overlapped, one could spin on a lock that a suspended one holds.
+    The calls of one task take turns. If they overlapped, one could spin on a library's lock that a suspended one holds.
     """
     result: asyncio.Future[Any] = loop.create_future()
     caller = asyncio.current_task() or runs.current

@@ -90,6 +90,12 @@ class Operation(asyncio.Future[Any]):
             self._controller.abort()
         return super().cancel(msg)
 
+    def end_early(self) -> None:
+        """Aborts the operation, and makes None its result."""
+        if not self.done():
+            self._controller.abort()
+            self.set_result(None)
+
     def fail_after(self, seconds: float | None, error: Exception) -> Operation:
         """Aborts the operation with `error` unless it ends in time."""
 

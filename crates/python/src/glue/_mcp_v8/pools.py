@@ -5,13 +5,15 @@ import pickle
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Executor, Future
+from concurrent.futures import ALL_COMPLETED, FIRST_COMPLETED, Executor, Future, _base
 from contextlib import suppress
 from functools import partial, wraps
+from heapq import heappop, heappush
 from typing import Any, Self
 
 from . import runs
 from .callers import is_user_code
+from .system_calls import is_in_process_pool
 from .thread_waits import is_in_pool
 
 type Function = Callable[..., Any]
@@ -20,13 +22,34 @@ CAUSE = "The sandbox has no threads, so a pool runs each call to its end when it
 TIMEOUT_WARNING = f"A call in a pool took longer than its timeout, which had no effect. {CAUSE} Use asyncio.wait_for with asyncio.to_thread."
 CANCEL_WARNING = f"Cancelling the calls in a pool had no effect. {CAUSE} Submit only the calls that should run."
 
+# Calls that would end within this time count as simultaneous.
+SIMULTANEOUS_SECS = 0.01
+
+# How much longer the callers have waited than they would have with threads.
+_delay_secs = 0.0
+
+
+def _threaded_time() -> float:
+    """The time that `time.monotonic` would return if the calls had run in threads."""
+    return time.monotonic() - _delay_secs
+
+
+def _set_threaded_time(secs: float) -> None:
+    global _delay_secs
+    _delay_secs = time.monotonic() - secs
+
 
 class FinishedFuture(Future[Any]):
-    duration_secs = 0.0
+    # On the clock of `_threaded_time`.
+    end_time = 0.0
 
     def check_timeout(self, timeout_secs: float | None) -> None:
-        if timeout_secs is not None and self.duration_secs > timeout_secs:
-            runs.current.warn_once(TIMEOUT_WARNING)
+        """Counts as a wait for the call."""
+        left_secs = self.end_time - _threaded_time()
+        if left_secs > 0:
+            _set_threaded_time(self.end_time)
+            if timeout_secs is not None and left_secs > timeout_secs:
+                runs.current.warn_once(TIMEOUT_WARNING)
 
     def result(self, timeout: float | None = None) -> Any:
         self.check_timeout(timeout)
@@ -43,16 +66,35 @@ class FinishedFuture(Future[Any]):
         return False
 
 
-def _checking_timeout(function: Function) -> Function:
-    @wraps(function)
-    def call(fs: Iterable[Future[Any]], timeout: float | None = None, *args: object, **options: object) -> object:
-        futures = list(fs)
-        for future in futures:
-            if isinstance(future, FinishedFuture):
-                future.check_timeout(timeout)
-        return function(futures, timeout, *args, **options)
+def _in_order_of_completion(futures: Iterable[Any]) -> list[FinishedFuture]:
+    return sorted((future for future in futures if isinstance(future, FinishedFuture)), key=lambda future: future.end_time)
 
-    return call
+
+@wraps(_base.as_completed)
+def as_completed(fs: Iterable[Future[Any]], timeout: float | None = None) -> Iterator[Future[Any]]:
+    futures = dict.fromkeys(fs)
+    finished = _in_order_of_completion(futures)
+    deadline = None if timeout is None else _threaded_time() + timeout
+    for future in finished:
+        future.check_timeout(None if deadline is None else deadline - _threaded_time())
+        yield future
+    yield from _base.as_completed(futures.keys() - finished, timeout)
+
+
+@wraps(_base.wait)
+def wait(fs: Iterable[Future[Any]], timeout: float | None = None, return_when: str = ALL_COMPLETED) -> object:
+    futures = set(fs)
+    finished = _in_order_of_completion(futures)
+    if return_when == FIRST_COMPLETED and finished:
+        end_time = max(finished[0].end_time, _threaded_time()) + SIMULTANEOUS_SECS
+        finished[0].check_timeout(timeout)
+        late = {future for future in finished if future.end_time > end_time}
+        result = _base.wait(futures - late, timeout, return_when)
+        result.not_done.update(late)
+        return result
+    if finished:
+        finished[-1].check_timeout(timeout)
+    return _base.wait(futures, timeout, return_when)
 
 
 def _copy(value: Any) -> Any:
@@ -64,7 +106,8 @@ def _copy(value: Any) -> Any:
 
 def _call_with_copies(function: Function, /, *args: object, **options: object) -> object:
     args, options = _copy((args, options))
-    return _copy(_copy(function)(*args, **options))
+    with is_in_process_pool.set(True):
+        return _copy(_copy(function)(*args, **options))
 
 
 class ThreadPoolExecutor(Executor):
@@ -75,6 +118,8 @@ class ThreadPoolExecutor(Executor):
             raise ValueError("max_workers must be greater than 0")
         self._max_workers = max_workers or min(32, (os.process_cpu_count() or 1) + 4)
         self._shutdown = False
+        # A heap of the times at which each thread would become free.
+        self._end_times: list[float] = []
         if initializer is not None:
             initializer(*initargs)
 
@@ -82,7 +127,7 @@ class ThreadPoolExecutor(Executor):
         if self._shutdown:
             raise RuntimeError("cannot schedule new futures after shutdown")
         future = FinishedFuture()
-        start_secs = time.monotonic()
+        submit_time = _threaded_time()
         token = is_in_pool.set(True)
         try:
             future.set_result(fn(*args, **kwargs))
@@ -91,11 +136,16 @@ class ThreadPoolExecutor(Executor):
             future.set_exception(error)
         finally:
             is_in_pool.reset(token)
-        future.duration_secs = time.monotonic() - start_secs
+        start_time = max(submit_time, heappop(self._end_times)) if len(self._end_times) >= self._max_workers else submit_time
+        future.end_time = start_time + _threaded_time() - submit_time
+        heappush(self._end_times, future.end_time)
+        _set_threaded_time(submit_time)
         return future
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         self._shutdown = True
+        if wait:
+            _set_threaded_time(max([_threaded_time(), *self._end_times]))
         if cancel_futures and is_user_code(sys._getframe().f_back):
             runs.current.warn_once(CANCEL_WARNING)
 
@@ -115,15 +165,15 @@ class AsyncResult:
         self._future = ThreadPoolExecutor().submit(collect)
         if self.successful():
             if callback is not None:
-                callback(self.get())
+                callback(Future.result(self._future))
         elif error_callback is not None:
-            error_callback(self._future.exception())
+            error_callback(Future.exception(self._future))
 
     def get(self, timeout: float | None = None) -> Any:
         return self._future.result(timeout)
 
     def successful(self) -> bool:
-        return self._future.exception() is None
+        return Future.exception(self._future) is None
 
     def ready(self) -> bool:
         return True
@@ -185,7 +235,7 @@ def patch_thread_executor(module: Any) -> None:
 
 
 def patch_futures(module: Any) -> None:
-    vars(module).update(wait=_checking_timeout(module.wait), as_completed=_checking_timeout(module.as_completed))
+    vars(module).update(wait=wait, as_completed=as_completed)
 
 
 def patch_process_executor(module: Any) -> None:

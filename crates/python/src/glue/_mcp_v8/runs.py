@@ -24,6 +24,7 @@ class Run:
         self.warnings: list[str] = []
         self.images: list[bytes] = []
         self.font_messages: set[str] = set()
+        self.pool_timeout_count = 0
         # The unfinished tasks, in the order of their creation.
         self.tasks: dict[Task[Any], None] = {}
         self.failed_tasks: list[Task[Any]] = []

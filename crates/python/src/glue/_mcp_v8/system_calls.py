@@ -5,11 +5,12 @@ import os
 import sys
 import time
 from collections.abc import Callable
+from contextvars import ContextVar
 from functools import wraps
 from types import ModuleType
 from typing import Any, NoReturn
 
-from . import cells, runs
+from . import cells, operations, runs
 from .callers import is_user_code
 from .operations import Operation
 
@@ -25,10 +26,16 @@ WARNINGS = {
     "fpathconf": "os.fpathconf returns constants in this sandbox, whatever the file.",
 }
 FILE_TIME_WARNING = "os.utime has rounded a time, because this sandbox stores the times of files in milliseconds."
-CPU_TIME_WARNING = "time.process_time measures elapsed time in this sandbox, so it includes waits and the time between runs."
+CPU_TIME_WARNING = "time.process_time measures elapsed time in this sandbox, so it includes waits."
+PROCESS_TIMES_WARNING = "os.times does not measure anything in this sandbox. Use time.perf_counter."
+PROCESS_ID_WARNING = (
+    "A script or a call in a process pool has the process ids of its caller, because the sandbox has one process. "
+    "For a unique name, use uuid.uuid4 or tempfile."
+)
 TIMERS = ("alarm", "setitimer")
 TIMER_ADVICE = "this sandbox has no timer signals; use asyncio.timeout, subprocess.run(timeout=...), or the run's own time limit"
 
+is_in_process_pool: ContextVar[bool] = ContextVar("is_in_process_pool", default=False)
 # The cell and the number of operations at the last reading of the CPU time.
 _last_reading: tuple[str, int] | None = None
 
@@ -36,9 +43,12 @@ _last_reading: tuple[str, int] | None = None
 def install() -> None:
     for name, warning in WARNINGS.items():
         _warn_if(os, name, warning, lambda *_args, **_options: True)
+    for name in "getpid", "getppid", "getpgid", "getpgrp", "getsid":
+        _warn_if(os, name, PROCESS_ID_WARNING, _acts_as_another_process)
     _warn_if(os, "utime", FILE_TIME_WARNING, _has_fine_times)
     for name in "process_time", "process_time_ns":
         _warn_if(time, name, CPU_TIME_WARNING, _has_waited)
+    _warn_if(os, "times", PROCESS_TIMES_WARNING, lambda: True)
     vars(math)["fma"] = wraps(math.fma)(_fused_multiply_add)
 
 
@@ -57,6 +67,10 @@ def _warn_if(module: ModuleType, name: str, warning: str, differs: Callable[...,
     for capabilities in os.supports_fd, os.supports_dir_fd, os.supports_follow_symlinks:
         if original in capabilities:
             capabilities.add(call)
+
+
+def _acts_as_another_process(*_args: object) -> bool:
+    return operations.active_script is not None or is_in_process_pool.get()
 
 
 def _has_fine_times(_path: object = None, times: Any = None, *, ns: Any = (), **_options: object) -> bool:
@@ -81,11 +95,16 @@ def patch_fcntl(module: Any) -> None:
 
 
 def patch_signal(module: Any) -> None:
-    """The functions stay missing, because libraries check for them."""
+    """The timers stay missing, because libraries check for them."""
 
     def explain(name: str) -> NoReturn:
         advice = f": {TIMER_ADVICE}" if name in TIMERS else ""
         raise AttributeError(f"module 'signal' has no attribute {name!r}{advice}", name=name, obj=module)
 
+    def pause() -> NoReturn:
+        """The C library returns at once."""
+        raise RuntimeError("signal.pause would never end, because this sandbox receives no signals; use time.sleep, or signal() in a task")
+
+    module.pause = pause
     explain.__module__ = module.__name__
     module.__getattr__ = explain

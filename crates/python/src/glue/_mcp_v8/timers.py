@@ -9,12 +9,16 @@ import contextvars
 from collections.abc import Callable
 from typing import Any
 
+from . import runs
 from .operations import Operation
 
 # The longest wait that the worker accepts. A longer timer never fires.
 DELAY_SECONDS_MAX = 3650 * 86400
 # The callback that `asyncio.sleep` schedules, with its future as the first argument.
 END_SLEEP = vars(asyncio.futures)["_set_result_unless_cancelled"]
+
+# The waiting timers of `call_at`, by their deadline.
+_timers_at: dict[float, dict[Operation, None]] = {}
 
 
 class Timer(asyncio.TimerHandle):
@@ -25,20 +29,43 @@ class Timer(asyncio.TimerHandle):
         def end(operation: asyncio.Future[object]) -> None:
             self._operation = None
             if not operation.cancelled():
-                self._fire(None)
+                self._expire()
             elif sleeper is not None:
                 sleeper.cancel("The task is cancelled")
 
         if delay <= 0:
-            self._fire(None)
+            self._expire()
         elif not delay > DELAY_SECONDS_MAX:
             self._operation = Operation("timer" if sleeper is None else "asyncioSleep", float(delay) * 1000)
             self._operation.add_done_callback(end)
+
+    def share_deadline(self) -> None:
+        """The worker ends one timer at a time. In asyncio, all with the same deadline fire before the tasks that they wake."""
+        if self._operation is None:
+            return
+        deadline = self.when()
+        peers = _timers_at.setdefault(deadline, {})
+
+        def forget(operation: Operation) -> None:
+            del peers[operation]
+            if not peers and _timers_at.get(deadline) is peers:
+                del _timers_at[deadline]
+
+        peers[self._operation] = None
+        self._operation.add_done_callback(forget)
 
     def cancel(self) -> None:
         if self._operation is not None:
             self._operation.cancel()
         super().cancel()
+
+    def _expire(self) -> None:
+        state = runs.current
+        for operation in _timers_at.pop(self.when(), ()):
+            # The timers of earlier runs, and those that a cancellation has aborted, never fire.
+            if operation in state.operations and (state.cancellation is None or operation not in state.cancellation.aborted_operations):
+                operation.end_early()
+        self._fire(None)
 
     def _fire(self, signals_seen: int | None) -> None:
         # A task that has received a signal must wake first. A timeout that cancelled it now would lose the signal.
@@ -63,6 +90,18 @@ def install() -> None:
         timer.start(delay, args[0] if callback is END_SLEEP else None)
         return timer
 
+    def call_at(
+        loop: asyncio.AbstractEventLoop,
+        when: float,
+        callback: Callable[..., object],
+        *args: Any,
+        context: contextvars.Context | None = None,
+    ) -> Any:
+        timer = Timer(when, callback, args, loop, context)
+        timer.start(when - loop.time(), None)
+        timer.share_deadline()
+        return timer
+
     def create_task(loop: asyncio.AbstractEventLoop, coro: object, **options: object) -> Any:
         # Operations stand in for coroutines, as in `asyncio.create_task(tools.x())`, and have already started.
         if not isinstance(coro, Operation):
@@ -72,6 +111,7 @@ def install() -> None:
         return task
 
     loop_type.call_later = call_later
+    loop_type.call_at = call_at
     loop_type.create_task = create_task
 
 

@@ -27,7 +27,7 @@ test: ## Run the first tier of the Rust tests of the node and the worker
 quick: ## Run the single-node tests of the HTTP and MCP handlers
 	scripts/test --quick
 
-advisories: ## Check the dependencies for security advisories
+advisories: ## Check the dependencies for security advisories, and the age of V8 and of the time zones
 	scripts/advisories
 
 lint: ## Lint JavaScript, Python and the workflows; the first run installs the tools, which needs micromamba

@@ -16,6 +16,7 @@ macro_rules! embed {
 const FILES: &[(&str, &str)] = embed![
     "_mcp_v8/__init__.py",
     "_mcp_v8/bridge.py",
+    "_mcp_v8/builtin_functions.py",
     "_mcp_v8/builtin_types.py",
     "_mcp_v8/call_sites.py",
     "_mcp_v8/callers.py",

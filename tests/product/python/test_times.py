@@ -174,6 +174,16 @@ text = "%-d %^b %l%P %Q"
         for secs in others:
             self.assertAlmostEqual(secs, wall_secs, delta=1.5)
 
+    def test_replaced_functions_act_like_built_in_ones(self):
+        code = dedent("""
+            import os, pickle, time
+            class Clock:
+                format, sleep, process = time.strftime, time.sleep, os.getpid
+            functions = [time.strftime, time.localtime, time.mktime, time.sleep, os.getpid]
+            [Clock().format("%l", time.gmtime(0)), Clock().sleep(0), Clock().process() > 0, pickle.loads(pickle.dumps(functions)) == functions]
+        """)
+        self.assertEqual(self.alice.result(code), ["12", None, True, True])
+
     def test_an_unknown_zone_warns(self):
         reply = self.alice.run("import os, time\nos.environ['TZ'] = 'Europe/Bonn'\ntime.tzset()\ntime.timezone")
         self.assertEqual(reply["result"], 0)

@@ -9,7 +9,7 @@ import time
 from bisect import bisect_left
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
-from functools import lru_cache, update_wrapper, wraps
+from functools import lru_cache
 from importlib import import_module
 from io import BytesIO
 from itertools import pairwise
@@ -19,7 +19,7 @@ from typing import Any
 
 from _mcp_v8_bridge import format_time, set_local_zone
 
-from . import runs
+from . import builtin_functions, runs
 from .time_zones import DIRECTORY
 
 # For years of four digits, Emscripten's faster function gives the same result for these.
@@ -45,24 +45,23 @@ _setting = ""
 
 
 def install() -> None:
-    vars(time).update(strftime=staticmethod(update_wrapper(strftime, _original_strftime)), tzset=tzset, tzname=("UTC", "UTC"))
-    vars(time)["mktime"] = staticmethod(update_wrapper(mktime, _original_mktime))
+    vars(time).update(tzset=tzset, tzname=("UTC", "UTC"))
+    builtin_functions.replace(time, "strftime", strftime)
+    builtin_functions.replace(time, "mktime", mktime)
     for name in "localtime", "gmtime", "ctime":
-        vars(time)[name] = _checking_range(vars(time)[name])
+        builtin_functions.replace(time, name, _checking_range(vars(time)[name]))
 
 
-def _checking_range(original: Callable[..., object]) -> object:
+def _checking_range(original: Callable[..., object]) -> Callable[..., object]:
     """The C library has no way to report that local_time.js cannot convert a time."""
 
-    @wraps(original)
     def convert(seconds: Any = None, /) -> object:
         result = original(seconds)
         if seconds is not None and abs(float(seconds)) > UNIX_TIME_MAX:
             raise OSError(errno.EOVERFLOW, "Value too large for defined data type")
         return result
 
-    # Classes such as `logging.Formatter` keep these as attributes, where a function would become a method.
-    return staticmethod(convert)
+    return convert
 
 
 def strftime(format: str, moment: Any = ..., /) -> str:  # noqa: A002 (CPython's name)

@@ -6,11 +6,10 @@ import sys
 import time
 from collections.abc import Callable
 from contextvars import ContextVar
-from functools import wraps
 from types import ModuleType
 from typing import Any, NoReturn
 
-from . import cells, operations, runs
+from . import builtin_functions, cells, operations, runs
 from .callers import is_user_code
 from .operations import Operation
 
@@ -49,24 +48,23 @@ def install() -> None:
     for name in "process_time", "process_time_ns":
         _warn_if(time, name, CPU_TIME_WARNING, _has_waited)
     _warn_if(os, "times", PROCESS_TIMES_WARNING, lambda: True)
-    vars(math)["fma"] = wraps(math.fma)(_fused_multiply_add)
+    builtin_functions.replace(math, "fma", _fused_multiply_add)
 
 
 def _warn_if(module: ModuleType, name: str, warning: str, differs: Callable[..., bool]) -> None:
     original = getattr(module, name)
 
-    @wraps(original)
     def call(*args: object, **options: object) -> object:
         result = original(*args, **options)
         if is_user_code(sys._getframe().f_back) and differs(*args, **options):
             runs.current.warn_once(warning)
         return result
 
-    setattr(module, name, call)
+    replacement = builtin_functions.replace(module, name, call)
     capabilities: set[Any]
     for capabilities in os.supports_fd, os.supports_dir_fd, os.supports_follow_symlinks:
         if original in capabilities:
-            capabilities.add(call)
+            capabilities.add(replacement)
 
 
 def _acts_as_another_process(*_args: object) -> bool:

@@ -3,13 +3,12 @@
 import json
 import time
 from datetime import datetime, timedelta
-from functools import update_wrapper
 from types import ModuleType
 from typing import Any
 
 from pyodide.ffi import can_run_sync
 
-from . import call_sites, operations
+from . import builtin_functions, call_sites, operations
 from .hooks import after_import
 from .operations import Failure, Operation, block
 from .timers import Timer
@@ -85,5 +84,5 @@ class SignalModule(ModuleType):
 
 
 def install() -> None:
-    vars(time)["sleep"] = update_wrapper(_time_sleep, _busy_sleep)
+    builtin_functions.replace(time, "sleep", _time_sleep)
     after_import("signal", lambda module: setattr(module, "__class__", SignalModule))

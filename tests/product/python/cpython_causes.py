@@ -5,6 +5,9 @@ import tomllib
 from pathlib import Path
 
 CAUSES = tomllib.loads(Path(__file__).with_name("cpython_causes.toml").read_text())["cause"]
+# A test's name alone would also match a silent difference.
+EVIDENCE = {"error": "errors", "warning": "warnings", "internal": "errors"}
+assert all(EVIDENCE[cause["kind"]] in cause for cause in CAUSES), "each cause must name the error or warning that shows it"
 
 
 def entry_of(test, entries):

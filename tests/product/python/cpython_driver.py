@@ -4,11 +4,12 @@ import importlib
 import io
 import json
 import os
+import pickle
 import random
 import re
 import sys
-import time
 import unittest
+from time import monotonic
 
 # Only the native side has these optional modules, so both do without them.
 HIDDEN_MODULES = ("_testcapi", "_testinternalcapi", "_testlimitedcapi", "_testbuffer", "_testclinic", "numpy")
@@ -17,6 +18,7 @@ FALLBACK_TESTS = re.compile(r"_Pure\.|\.test_decimal\.Py|\.test_io\.Py|\.test_pi
 # The reasons of tests that skip themselves by the platform's name, and can run anyway.
 IGNORED_SKIPS = re.compile(r"IEE 754|Linux specific|requires a shell")
 MESSAGE_CHARS_MAX = 400
+FLUSH_SECS = 1
 
 
 def describe(error):
@@ -29,28 +31,36 @@ def describe(error):
 
 
 class Journal(unittest.TestResult):
-    """Appends each event to a file at once, because the next test may crash or stall the interpreter."""
+    """Appends the outcomes to a file. If `is_careful`, it records each start too, which shows the test that crashes or stalls."""
 
-    def __init__(self, path):
+    def __init__(self, path, is_careful):
         super().__init__()
         self.path = path
+        self.is_careful = is_careful
+        self.lines = []
+        self.flush_time = monotonic()
         runs = sys.modules.get("_mcp_v8.runs")
         self.run_warnings = runs.current.warnings if runs else []
         self.problems = []
 
     def write(self, test, **fields):
-        # Tests close descriptors and replace `open`, so the file does not stay open.
-        with io.FileIO(self.path, "a") as file:
-            file.write(f"{json.dumps({'test': test, **fields})}\n".encode())
+        self.lines.append(f"{json.dumps({'test': test, **fields})}\n")
+        if self.is_careful or test == "end" or monotonic() - self.flush_time > FLUSH_SECS:
+            # Tests close descriptors and replace `open`, so the file does not stay open.
+            with io.FileIO(self.path, "a") as file:
+                file.write("".join(self.lines).encode())
+            self.lines.clear()
+            self.flush_time = monotonic()
 
     def startTest(self, test):
         random.seed(0)
         self.run_warnings.clear()
-        self.write(test.id(), problems=["unfinished"])
-        self.start_secs = time.monotonic()
+        if self.is_careful:
+            self.write(test.id(), problems=["unfinished"])
+        self.start_secs = monotonic()
 
     def stopTest(self, test):
-        secs = round(time.monotonic() - self.start_secs, 2)
+        secs = round(monotonic() - self.start_secs, 2)
         self.write(test.id(), problems=list(dict.fromkeys(self.problems))[:20], warnings=self.run_warnings, secs=secs)
         self.problems = []
 
@@ -105,6 +115,16 @@ def use_only_c_zoneinfo():
     importlib.import_module("test.test_zoneinfo._support").get_modules = lambda: (zoneinfo, zoneinfo)
 
 
+def unpack(archive, directory):
+    with open(archive, "rb") as file:
+        files = pickle.loads(file.read())
+    for name, content in files.items():
+        os.makedirs(os.path.dirname(f"{directory}/{name}"), exist_ok=True)
+        with io.FileIO(f"{directory}/{name}", "w") as file:
+            file.write(content)
+    return directory
+
+
 def run_module(library, exchange):
     """Runs the tests that plan.json in the directory `exchange` selects, and reports to journal.jsonl there."""
     with open(f"{exchange}/plan.json") as file:
@@ -115,7 +135,7 @@ def run_module(library, exchange):
     sys.modules.update(dict.fromkeys(HIDDEN_MODULES))
     os.makedirs("/tmp/tests", exist_ok=True)
     os.chdir("/tmp/tests")
-    journal = Journal(f"{exchange}/journal.jsonl")
+    journal = Journal(f"{exchange}/journal.jsonl", plan["is_careful"])
     sys.stdout = sys.stderr = io.TextIOWrapper(io.BytesIO(), encoding="utf-8", errors="backslashreplace")
     claim_full_platform()
     if plan["module"] == "test_zoneinfo":

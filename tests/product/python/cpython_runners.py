@@ -4,6 +4,8 @@ import contextlib
 import hashlib
 import http.client
 import json
+import pickle
+import re
 import select
 import shutil
 import tempfile
@@ -13,7 +15,8 @@ from pathlib import Path
 from tests.harness.python_runtime import cached_directory
 from tests.harness.testbed import Process
 
-from .references import PYTHON_VERSION, cpython_tests, native_programs
+from .cpython_modules import ALL_MODULES
+from .references import PYTHON_VERSION, cpython_tests, native_programs, output_of
 
 DRIVER = Path(__file__).with_name("cpython_driver.py").read_text()
 START_SECS_MAX = 120
@@ -33,6 +36,30 @@ def library():
     return cached_directory(f"cpython-library-{key}", copy)
 
 
+def packed_library():
+    """A directory with what the modules need in one file. Importing from a mount would take thousands of calls to the node."""
+
+    def pack(directory):
+        root = directory / "library"
+        shutil.copytree(library(), root)
+        output_of(native_programs() / "python", "-m", "compileall", "-q", "--invalidation-mode=unchecked-hash", root / "test/support")
+        entries = {path.stem: path for path in (root / "test").glob("test_*")}
+        # `test.support` imports the last one.
+        needed = [*{module.partition(".")[0] for module in ALL_MODULES}.intersection(entries), "test_tools"]
+        for name in needed:
+            path = entries[name]
+            sources = b"".join(file.read_bytes() for file in (path.rglob("*.py") if path.is_dir() else [path]))
+            imported = {match.decode() for match in re.findall(rb"(?:\btest\.|import )(test_\w+)", sources)}
+            needed += imported.intersection(entries).difference(needed)
+        unneeded = {path for name, path in entries.items() if name not in needed}
+        paths = [path for path in root.rglob("*") if path.is_file() and unneeded.isdisjoint([path, *path.parents])]
+        (directory / "files.pickle").write_bytes(pickle.dumps({str(path.relative_to(root)): path.read_bytes() for path in paths}))
+        shutil.rmtree(root)
+
+    key = hashlib.sha256(f"{library()} {ALL_MODULES} {Path(__file__).read_text()}".encode()).hexdigest()[:16]
+    return cached_directory(f"cpython-packed-{key}", pack)
+
+
 @contextlib.contextmanager
 def native_attempt(exchange):
     """The tests signal processes and open ports, so they get their own namespaces. Like a session's code, they ignore file modes."""
@@ -49,7 +76,7 @@ def native_attempt(exchange):
 
 @contextlib.contextmanager
 def node_attempt(node):
-    """The node mounts `library` and `exchange`. Closing the connection cancels the run."""
+    """The node mounts `packed_library` and `exchange`. Closing the connection cancels the run."""
 
     def ending():
         if select.select([connection.sock], [], [], 0)[0]:
@@ -57,7 +84,8 @@ def node_attempt(node):
             return f"run failed: {error.get('code')}: {error.get('message')}"
         return None
 
-    request = {"language": "python", "code": f"{DRIVER}\nrun_module('/mnt/library', '/mnt/exchange')", "timeout_ms": 900_000}
+    code = f"{DRIVER}\nrun_module(unpack('/mnt/library/files.pickle', '/var/library'), '/mnt/exchange')"
+    request = {"language": "python", "code": code, "timeout_ms": 900_000}
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.port)) as connection:
         connection.request("POST", "/api/exec", json.dumps(request), {"Content-Type": "application/json"})
         yield ending
@@ -79,13 +107,14 @@ def collect(module, wanted, exchange, attempt, stall_secs):
     """Returns the last journal entry of each test."""
     journal = exchange / "journal.jsonl"
     entries = {}
-    for _ in range(RESTARTS_MAX):
+    for restarts in range(RESTARTS_MAX):
         journal.write_text("")
-        (exchange / "plan.json").write_text(json.dumps({"module": module, "wanted": wanted, "done": list(entries)}))
+        plan = {"module": module, "wanted": wanted, "done": list(entries), "is_careful": restarts > 0}
+        (exchange / "plan.json").write_text(json.dumps(plan))
         with attempt() as ending:
             reason = watch(journal, ending, stall_secs)
         added = {entry.pop("test"): entry for entry in map(json.loads, journal.read_text().splitlines())}
-        assert added, f"no test of {module} started: {reason}"
+        assert added or restarts == 0, f"no test of {module} started: {reason}"
         entries |= {test: {"problems": [reason]} if entry.get("problems") == ["unfinished"] else entry for test, entry in added.items()}
         if entries.pop("end", None) is not None:
             return entries

@@ -5,7 +5,7 @@ from collections import Counter
 
 from .cpython_causes import CAUSES, cause_of, entry_of
 from .cpython_modules import ALL_MODULES, EXCLUDED_TESTS
-from .cpython_runners import library, native_entries, node_entries
+from .cpython_runners import native_entries, node_entries, packed_library
 from .fixtures import IS_SOAK, PythonNode, PythonTest
 
 CI_MODULES = ["test_fileio", "test_locale", "test_strftime", "test_time", "test_asyncio.test_timeouts"]
@@ -16,7 +16,7 @@ STALL_SECS = 60
 def start_node():
     node = PythonNode("--timeout-secs-max=900")
     (node.directory / "exchange").mkdir()
-    node.flags.append(f"--mount=library={library()},exchange={node.directory}/exchange:rw")
+    node.flags.append(f"--mount=library={packed_library()},exchange={node.directory}/exchange:rw")
     return node
 
 

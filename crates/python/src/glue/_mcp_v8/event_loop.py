@@ -72,6 +72,8 @@ def run_callback(callback_id: int) -> None:
     # A task stores these two for whoever awaits it, and also raises them to stop the loop.
     with suppress(SystemExit, KeyboardInterrupt):
         handle._run()
+    # A traceback can keep this frame, and a failed task must be freed before asyncio reports it.
+    del handle, owner
 
 
 def end_run(state: runs.Run) -> None:

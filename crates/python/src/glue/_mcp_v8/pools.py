@@ -72,13 +72,16 @@ def _in_order_of_completion(futures: Iterable[Any]) -> list[FinishedFuture]:
 
 @wraps(_base.as_completed)
 def as_completed(fs: Iterable[Future[Any]], timeout: float | None = None) -> Iterator[Future[Any]]:
-    futures = dict.fromkeys(fs)
-    finished = _in_order_of_completion(futures)
+    others = dict.fromkeys(fs)
+    finished = _in_order_of_completion(others)[::-1]
+    rest = _base.as_completed(others.keys() - finished, timeout)
+    # As in CPython, this keeps no reference to a future that it has yielded, so that large results can be freed.
+    del fs, others
     deadline = None if timeout is None else _threaded_time() + timeout
-    for future in finished:
-        future.check_timeout(None if deadline is None else deadline - _threaded_time())
-        yield future
-    yield from _base.as_completed(futures.keys() - finished, timeout)
+    while finished:
+        finished[-1].check_timeout(None if deadline is None else deadline - _threaded_time())
+        yield finished.pop()
+    yield from rest
 
 
 @wraps(_base.wait)

@@ -103,6 +103,5 @@ def patch_signal(module: Any) -> None:
         """The C library returns at once."""
         raise RuntimeError("signal.pause would never end, because this sandbox receives no signals; use time.sleep, or signal() in a task")
 
-    module.pause = pause
-    explain.__module__ = module.__name__
-    module.__getattr__ = explain
+    pause.__module__ = explain.__module__ = module.__name__
+    vars(module).update(pause=pause, __getattr__=explain)

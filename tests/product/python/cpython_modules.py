@@ -26,7 +26,8 @@ ALL_MODULES = [
     "_test_atexit",
 ]
 # Each takes more than 8 s in a session.
-SLOW_TESTS = ["test_many_expressions", "test_issue_89047", "test_find_does_not_access_beyond_buffer", r"test_option_regex_\w*does_not_backtrack"]
+SLOW_TESTS = ["test_many_expressions", "test_issue_89047", "test_find_does_not_access_beyond_buffer"]
+SLOW_TESTS += [r"test_option_regex_\w*does_not_backtrack"]
 # CPython 3.14.2 uses freed memory in these, so their outcome is a matter of chance on both sides.
 UNSTABLE_TESTS = [r"test_\w+_concurrent_mutation_in_call", "test_findtext_with_mutating_non_none_text"]
 EXCLUDED_TESTS = re.compile(rf"\.({'|'.join(SLOW_TESTS + UNSTABLE_TESTS)})$")

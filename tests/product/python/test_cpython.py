@@ -51,7 +51,8 @@ class CPythonTests(PythonTest):
                         unexplained.append(f"{test}: {entry}")
                 if unexplained:
                     self.fail("fix these differences, or add their cause to cpython_causes.toml:\n" + "\n".join(unexplained))
-        print(f"{len(MODULES)} modules, {kinds.total()} tests: {dict(kinds)}", *(f"{count:6} {name}" for name, count in causes.items()), sep="\n")
+        print(f"{len(MODULES)} modules, {kinds.total()} tests: {dict(kinds)}")
+        print(*(f"{count:6} {name}" for name, count in causes.items()), sep="\n")
         self.assertGreater(kinds["agree"], 0)
         if MODULES == ALL_MODULES:
             self.assertEqual({cause["name"] for cause in CAUSES} - set(causes), set(), "these causes no longer apply")

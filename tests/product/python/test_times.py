@@ -20,7 +20,8 @@ from datetime import datetime, timezone, timedelta
 def outcomes(cases):
     for text, secs in cases:
         moment = datetime(1970, 1, 1, tzinfo=timezone(timedelta(hours=-3.5))) + timedelta(seconds=secs)
-        yield [moment.strftime(text), moment.date().strftime(text), time.strftime(text, time.localtime(secs)), time.strftime(text, (*moment.timetuple()[:8], 0))]
+        tuples = time.localtime(secs), (*moment.timetuple()[:8], 0)
+        yield [moment.strftime(text), moment.date().strftime(text), *(time.strftime(text, fields) for fields in tuples)]
 """
 LOCAL_TIMES = """
 import json, os, time
@@ -32,7 +33,8 @@ def outcomes(cases):
         yield [setting, time.tzname, time.timezone, time.altzone, time.daylight]
         for secs in times:
             local = time.localtime(secs)
-            yield [setting, secs, local, time.strftime("%Z %z %s", local), time.mktime(local), datetime.fromtimestamp(secs).astimezone().isoformat()]
+            text = datetime.fromtimestamp(secs).astimezone().isoformat()
+            yield [setting, secs, local, time.strftime("%Z %z %s", local), time.mktime(local), text]
 """
 
 
@@ -90,7 +92,8 @@ class TimeZones(PythonTest):
 
     def test_javascript_keeps_names_regions_and_aliases(self):
         code = f"""
-            const show = (timeZone) => new Date("{VANCOUVER_NINE.isoformat()}").toLocaleTimeString("en", {{ timeZone, timeZoneName: "short" }});
+            const date = new Date("{VANCOUVER_NINE.isoformat()}");
+            const show = (timeZone) => date.toLocaleTimeString("en", {{ timeZone, timeZoneName: "short" }});
             [["America/Vancouver", "America/Los_Angeles", "PST", "SystemV/EST5EDT"].map((zone) => show(zone).replace(/\\s/g, " ")),
              new Intl.Locale("de-CH").getTimeZones(), Intl.supportedValuesOf("timeZone").length > 400]
         """
@@ -140,7 +143,8 @@ class NativeComparisons(PythonTest):
     def test_tzset_selects_the_local_zone(self):
         generator = random.Random(SEED)
         print(f"seed {SEED}")
-        settings = ["UTC", "", ":Asia/Kolkata", "America/New_York", "Australia/Lord_Howe", "America/Vancouver", "America/Santiago", "Asia/Gaza"]
+        settings = ["UTC", "", ":Asia/Kolkata", "America/New_York", "Australia/Lord_Howe", "America/Vancouver"]
+        settings += ["America/Santiago", "Asia/Gaza"]
         settings += ["JST-9", "<+0545>-5:45", "CET-1CEST,M3.5.0,M10.5.0/3", "AEST-10AEDT,M10.1.0,M4.1.0/3"]
         times = [1_793_511_000, 1_793_514_600, *(generator.randrange(10**8, 10**digits) for digits in (9, 10, 11) for _ in range(15))]
         self.assert_native(LOCAL_TIMES, [[setting, times] for setting in settings])
@@ -149,7 +153,8 @@ class NativeComparisons(PythonTest):
         code = """import pandas as pd
 moment = pd.Timestamp("2026-03-05 15:04")
 text = "%-d %^b %l%P %Q"
-[moment.strftime(text), pd.Series([moment]).dt.strftime(text)[0], moment.to_period("min").strftime("%-d %^b %k%P %Q"), pd.Series([moment]).to_csv(date_format=text)]"""
+[moment.strftime(text), pd.Series([moment]).dt.strftime(text)[0], moment.to_period("min").strftime("%-d %^b %k%P %Q"),
+ pd.Series([moment]).to_csv(date_format=text)]"""
         self.assertEqual(self.alice.result(code), ["5 MAR  3pm %Q", "5 MAR  3pm %Q", "5 MAR 15pm %Q", ",0\n0,5 MAR  3pm %Q\n"])
 
     def test_a_script_has_its_own_zone(self):
@@ -163,7 +168,8 @@ text = "%-d %^b %l%P %Q"
         self.assertEqual(self.alice.result(code), [9, 0, ["UTC", "UTC"]])
 
     def test_mktime_notices_a_new_zone(self):
-        self.assertEqual(self.alice.result("import os, time\nos.environ['TZ'] = 'Asia/Tokyo'\ntime.mktime((1970, 1, 2, 0, 0, 0, 0, 0, -1))"), 54_000)
+        code = "import os, time\nos.environ['TZ'] = 'Asia/Tokyo'\ntime.mktime((1970, 1, 2, 0, 0, 0, 0, 0, -1))"
+        self.assertEqual(self.alice.result(code), 54_000)
 
     def test_monotonic_clocks_count_the_time_between_runs(self):
         readings = "[time.time(), time.monotonic(), time.perf_counter()]"
@@ -180,7 +186,8 @@ text = "%-d %^b %l%P %Q"
             class Clock:
                 format, sleep, process = time.strftime, time.sleep, os.getpid
             functions = [time.strftime, time.localtime, time.mktime, time.sleep, os.getpid]
-            [Clock().format("%l", time.gmtime(0)), Clock().sleep(0), Clock().process() > 0, pickle.loads(pickle.dumps(functions)) == functions]
+            copies = pickle.loads(pickle.dumps(functions))
+            [Clock().format("%l", time.gmtime(0)), Clock().sleep(0), Clock().process() > 0, copies == functions]
         """)
         self.assertEqual(self.alice.result(code), ["12", None, True, True])
 
@@ -198,5 +205,5 @@ text = "%-d %^b %l%P %Q"
         ):
             with self.subTest(call):
                 self.assertIn("unsupported locale setting", self.alice.error(f"import calendar, locale, os\n{call}")["message"])
-        code = "import locale\nfor name in '', 'C', 'POSIX', 'C.utf8', locale.setlocale(locale.LC_ALL): locale.setlocale(locale.LC_ALL, name)"
+        code = "from locale import *\nfor name in '', 'C', 'POSIX', 'C.utf8', setlocale(LC_ALL): setlocale(LC_ALL, name)"
         self.assertIsNone(self.alice.result(code))

@@ -64,7 +64,7 @@ def _checking_range(original: Callable[..., object]) -> Callable[..., object]:
     return convert
 
 
-def strftime(format: str, moment: Any = ..., /) -> str:  # noqa: A002 (CPython's name)
+def strftime(format: str, moment: Any = ..., /) -> str:
     if moment is ...:
         moment = time.localtime()
     if not isinstance(format, str) or _is_plain(format):
@@ -76,7 +76,7 @@ def strftime(format: str, moment: Any = ..., /) -> str:  # noqa: A002 (CPython's
     year, month, day, hour, minute, second, weekday, year_day, summer_flag = map(index, moment)
     # On Linux, `datetime` pads these itself. Its tuples have no zone.
     if 0 <= year < 1000 and getattr(moment, "tm_zone", "") is None:
-        format = re.sub("%.", lambda match: PADDED_YEARS.get(match[0], match[0]), format)  # noqa: A001
+        format = re.sub("%.", lambda match: PADDED_YEARS.get(match[0], match[0]), format)
     abbreviation = getattr(moment, "tm_zone", None) or ("" if summer_flag < 0 else time.tzname[summer_flag > 0])
     offset_secs = getattr(moment, "tm_gmtoff", None) or 0
     fields = year, max(month - 1, 0), day or 1, hour, minute, second, (weekday + 1) % 7, max(year_day - 1, 0), summer_flag, offset_secs
@@ -147,6 +147,6 @@ def _describe(tzif: bytes) -> dict[str, object]:
     months = range(last_listed, last_listed + (CYCLE_YEARS + 2) * YEAR_SECS, YEAR_SECS // 12) if b"," in (rule or b"") else ()
     for (start, before), (end, after) in pairwise((month, type_at(month)) for month in months):
         if before != after:
-            times.append(start + bisect_left(range(end - start), True, key=lambda secs: type_at(start + secs) == after))  # noqa: B023
+            times.append(start + bisect_left(range(end - start), True, key=lambda secs: type_at(start + secs) == after))
     types = [type_at(min(times, default=0) - 1), *map(type_at, times)]
     return {"times": times, "types": types, "repeatsFrom": last_listed + YEAR_SECS}

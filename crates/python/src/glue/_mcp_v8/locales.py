@@ -18,7 +18,7 @@ def patch_locale(module: Any) -> None:
 def _setlocale(category: int, setting: str | None = None, /) -> str:
     for name in _requested_names(category, setting) if isinstance(setting, str) else ():
         if not AVAILABLE.fullmatch(name):
-            raise _locale.Error(
+            raise vars(_locale)["Error"](
                 f"unsupported locale setting: this sandbox has only the locales C and C.UTF-8, not {name}; "
                 "spell out the format, as in f'{x:,.2f}' or read_csv(decimal=',', thousands='.')"
             )

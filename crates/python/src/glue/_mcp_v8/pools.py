@@ -19,7 +19,9 @@ from .thread_waits import is_in_pool
 type Function = Callable[..., Any]
 
 CAUSE = "The sandbox has no threads, so a pool runs each call to its end when it is submitted."
-TIMEOUT_WARNING = f"A call in a pool took longer than its timeout, which had no effect. {CAUSE} Use asyncio.wait_for with asyncio.to_thread."
+TIMEOUT_WARNING = (
+    f"A call in a pool took longer than its timeout, which had no effect. {CAUSE} Use asyncio.wait_for with asyncio.to_thread."
+)
 CANCEL_WARNING = f"Cancelling the calls in a pool had no effect. {CAUSE} Submit only the calls that should run."
 
 # Calls that would end within this time count as simultaneous.

@@ -171,7 +171,8 @@ def patch_threading(module: Any) -> None:
     def create_reentrant_lock(*args: object, **options: object) -> object:
         caller = sys._getframe(1)
         # `Condition()` creates its own lock.
-        return _ReentrantLock() if is_user_code(caller.f_back if caller.f_globals is vars(module) else caller) else original(*args, **options)
+        creator = caller.f_back if caller.f_globals is vars(module) else caller
+        return _ReentrantLock() if is_user_code(creator) else original(*args, **options)
 
     # `Condition.wait` acquires a lock from `_allocate_lock` twice, and `notify` releases it.
     vars(module).update(_allocate_lock=_SuspendingLock, Lock=Lock, RLock=create_reentrant_lock)

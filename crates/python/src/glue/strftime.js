@@ -16,7 +16,7 @@
  * @property {string} abbreviation
  */
 
-const DIRECTIVE = /%([-_0^#]*)(\d*)([EO]?)([^]?)/g;
+const DIRECTIVE = /%([-_0^#]*)(\d*)([EO]?)(.?)/gs;
 /** Far more than any use needs. It bounds the memory. */
 const WIDTH_MAX = 1 << 20;
 const WEEKDAYS = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];

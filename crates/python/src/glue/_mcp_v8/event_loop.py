@@ -190,7 +190,7 @@ def run_in_scope[T](main: Awaitable[T], context: Context, tasks: TaskSet) -> T:
     context.run(_depth.set, _depth.get() + 1)
     if not asyncio.iscoroutine(main):
         return wait(context.run(lambda: asyncio.ensure_future(main)))
-    task = asyncio.get_event_loop().create_task(main, context=context)
+    task: asyncio.Task[T] = asyncio.get_event_loop().create_task(main, context=context)
     tasks[task] = None
     task.add_done_callback(lambda _: tasks.pop(task, None))
     return wait(task)

@@ -43,7 +43,7 @@ def packed_library():
         root = directory / "library"
         shutil.copytree(library(), root)
         output_of(native_programs() / "python", "-m", "compileall", "-q", "--invalidation-mode=unchecked-hash", root / "test/support")
-        entries = {path.stem: path for path in (root / "test").glob("test_*")}
+        entries = {path.stem: path for path in (root / "test").glob("test_*") if path.suffix in ("", ".py")}
         # `test.support` imports the last one.
         needed = [*{module.partition(".")[0] for module in ALL_MODULES}.intersection(entries), "test_tools"]
         for name in needed:

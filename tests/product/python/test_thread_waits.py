@@ -15,6 +15,10 @@ class ThreadWaits(PythonTest):
         reply = self.reply(code)
         self.assertEqual((reply.get("result"), reply.get("error"), reply.get("warnings", [])), (expected, None, []))
 
+    def test_select_without_descriptors_waits(self):
+        for call in "select.select([], [], [], 0.2)", "select.poll().poll(200)":
+            self.assert_quiet_result(f"import select; start = time.monotonic(); {call}; time.monotonic() - start >= 0.19", True)
+
     def test_differences_warn(self):
         pool = "pool = ThreadPoolExecutor(1); slow = pool.submit(time.sleep, 0.2)\n"
         for code, warning in (

@@ -39,7 +39,12 @@ def select_files(readers: Iterable[Any], writers: Iterable[Any], others: Iterabl
     groups = [[(file, _stream_of(file) if streams else None) for file in files] for files in (readers, writers, others)]
     native = [[file for file, stream in group if stream is None] for group in groups]
     if all(stream is None for group in groups for _, stream in group):
-        return _native_select(native[0], native[1], native[2], timeout)
+        ready = _native_select(native[0], native[1], native[2], timeout)
+        if any(ready) or not timeout:
+            return ready
+        # Emscripten returns at once.
+        time.sleep(timeout)
+        return _native_select(native[0], native[1], native[2], 0)
     readable, writable, exceptional = _native_select(native[0], native[1], native[2], 0) if any(native) else ([], [], [])
     # The node buffers output, so a connection always accepts some.
     writable += [file for file, stream in groups[1] if stream is not None]
@@ -71,7 +76,10 @@ class Poll:
 
     def poll(self, timeout: float | None = None, /) -> list[tuple[int, int]]:
         if all(_stream_of(descriptor) is None for descriptor in self._masks):
-            return self._native.poll(timeout)
+            if (ready := self._native.poll(timeout)) or timeout is None or timeout <= 0:
+                return ready
+            time.sleep(timeout / 1000)
+            return self._native.poll(0)
         wanted = [[descriptor for descriptor, mask in self._masks.items() if mask & flag] for flag in (select.POLLIN, select.POLLOUT)]
         readable, writable, _ = select_files(wanted[0], wanted[1], [], None if timeout is None or timeout < 0 else timeout / 1000)
         events = [(file, (file in readable) * select.POLLIN | (file in writable) * select.POLLOUT) for file in self._masks]

@@ -8,7 +8,7 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 import _mcp_v8_bridge
-from pyodide.ffi import can_run_sync, to_js
+from pyodide.ffi import to_js
 
 from .operations import Failure, Operation, block, require_blocking
 
@@ -75,9 +75,6 @@ class Stream:
         return data
 
     def write(self, data: Buffer, timeout: float | None) -> int:
-        if not can_run_sync():
-            # A finalizer between runs, such as a pool's rollback, could not read the answer, which would leave it in doubt.
-            raise OSError(errno.ECONNABORTED, "this code was called by the runtime and cannot wait, so nothing was sent")
         view = memoryview(data).cast("B")
         self._has_polled = False
         outcome = self.handle.write(to_js(view))

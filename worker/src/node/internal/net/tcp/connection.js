@@ -227,7 +227,8 @@ class TcpConnection {
 
   /** What the node needs for its warning if it no longer has the connection. */
   describe() {
-    const isWritten = this.isUnanswered && !this.#isSafe && this.#outbox.length === 0;
+    // The last write before a close is usually a farewell. The node has already warned of any other.
+    const isWritten = this.isUnanswered && !this.#isClosing && !this.#isSafe && this.#outbox.length === 0;
     return { id: this.id, name: this.name, is_in_doubt: isWritten };
   }
 

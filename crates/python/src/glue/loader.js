@@ -24,6 +24,22 @@ const STACK_CORRECTIONS = [
 ];
 
 /**
+ * After loading a library, Emscripten looks for unresolved symbols among all that it has ever seen. It also throws an
+ * error, with a stack trace, to classify each exported variable. A package of 80 libraries spent seconds on both.
+ */
+const LINKER_OPTIMIZATIONS = [
+  ["var GOT={};", "var GOT={};var pendingSymbols=new Map;"],
+  ["mutable:true},-1)}", "mutable:true},-1);pendingSymbols.set(symName,rtn)}"],
+  ["of Object.entries(GOT)){if(entry.value==-1){", "of pendingSymbols){if(entry.value!=-1){pendingSymbols.delete(symName)}else{"],
+  [
+    "for(var e in exports){relocated[e]=relocateExport(e,exports[e])}",
+    'var {stackTraceLimit}=Error;Reflect.set(Error,"stackTraceLimit",undefined);' +
+      "try{for(var e in exports){relocated[e]=relocateExport(e,exports[e])}}" +
+      'finally{Reflect.set(Error,"stackTraceLimit",stackTraceLimit)}',
+  ],
+];
+
+/**
  * The garbage collector walks the frames of suspended calls, and some of their links are on the C stack, which another
  * call may have reused (pyodide/pyodide#6464). Frames that are still in place stay visible, for a timeout's report.
  * @param {EmscriptenModule} module
@@ -50,7 +66,7 @@ function hideEvictedFrames(module) {
 /** Evaluates Emscripten's module with the corrections, and returns its default export. @param {string} path */
 function loadCorrectedModule(path) {
   let source = readFileSync(path, "utf8");
-  for (const [original, replacement] of [...STACK_CORRECTIONS, ["export default ", "return "]]) {
+  for (const [original, replacement] of [...STACK_CORRECTIONS, ...LINKER_OPTIMIZATIONS, ["export default ", "return "]]) {
     const parts = source.split(original);
     if (parts.length !== 2) throw new Error("pyodide.asm.mjs differs from the supported version; supply an unmodified copy of Pyodide");
     source = parts.join(replacement);

@@ -8,6 +8,7 @@ mod channel;
 mod checksum;
 mod isolate;
 mod main_loop;
+mod matrix_product;
 mod node;
 mod nondeterminism;
 mod positions;

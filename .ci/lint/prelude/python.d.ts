@@ -5,6 +5,7 @@ declare namespace Prelude {
     abortPython: (message: string) => never;
     fillSeed: (bytes: Uint8Array) => void;
     markPythonLoaded: (glueRevision: number) => void;
+    multiplyMatrices: (memory: Uint8Array, ...layout: number[]) => boolean;
   }
 
   interface Internal {

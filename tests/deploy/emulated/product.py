@@ -31,6 +31,11 @@ NODE_ARCH = {"aarch64": "arm64", "x86_64": "x64"}[platform.machine()]
 OUT_OF_BOUNDS_LOAD = """const hex = '0061736d0100000001060160017f017f030201000503010001070501016600000a0901070020002802000b';
     const { f } = new WebAssembly.Instance(new WebAssembly.Module(Buffer.from(hex, 'hex'))).exports;
     try { f(65536) } catch (error) { error.name }"""
+# Whether the matrix kernel's results have the same bits as those of a plain loop.
+MATRIX_PRODUCT = """const values = new Float64Array(20000).map((_, i) => Math.sin(i));
+    require('module')._multiplyMatrices(values, 8, 19, 300, 37, 0, 2400, 8, 48000, 8, 2400, 144000, 296, 8);
+    const sum = (row, column) => values.slice(row * 300, row * 300 + 300).reduce((a, b, i) => a + b * values[6000 + column * 300 + i], 0);
+    values.slice(18000, 18000 + 19 * 37).every((value, i) => value === sum(Math.floor(i / 37), i % 37))"""
 RECURSIVE_FUNCTIONS = """import functools, json, sys
 sys.setrecursionlimit(1_000_000)
 count = functools.cache(lambda n: n and count(n - 1) + 1)
@@ -106,6 +111,7 @@ def features(directory):
         assert run(url, "const a: string = process.arch; [a, require('os').machine()]") == [NODE_ARCH, platform.machine()]
         assert run(url, "(await fetch(input)).status", input=f"{url}/health") == 200
         assert run(url, "new (require('node:sqlite').DatabaseSync)('a.db').prepare('select 6 * 7 n').get().n") == 42
+        assert run(url, MATRIX_PRODUCT) is True
         run(url, "uname -m >machine", language="bash")
         assert run(url, "require('fs').readFileSync('machine', 'utf8')") == f"{platform.machine()}\n"
         reply = call(f"{url}/api/exec", {"code": "function spin() { for (;;); } spin()", "timeout_ms": 5000})

@@ -92,6 +92,13 @@ pub fn report_blocking_call_if_requested() {
     }
 }
 
+/// Reports where the code is, if the node has asked. V8 cannot interrupt a long host function, so that calls this.
+pub fn report_computation_if_requested() {
+    if is_requested() {
+        report(String::new(), current_stack());
+    }
+}
+
 extern "C" fn on_signal(signal: c_int, information: *mut libc::siginfo_t, context: *mut c_void) {
     // SAFETY: the arguments are the kernel's.
     if unsafe { wasm_traps::try_handle(signal, information, context) } {

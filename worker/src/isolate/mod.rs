@@ -31,7 +31,7 @@ mod wasm_tiering;
 mod wasm_traps;
 mod young_generation;
 
-pub use deadline::report_blocking_call_if_requested;
+pub use deadline::{report_blocking_call_if_requested, report_computation_if_requested};
 
 use std::rc::Rc;
 

@@ -87,3 +87,5 @@ module.exports = Object.assign(Module, {
 // How the node has an import prepared, and how it reads a session's lock.
 Object.defineProperty(Module, "_prepareImport", { value: () => require("internal:modules/prepare")() });
 Object.defineProperty(Module, "_installedPackages", { value: () => require("internal:modules/installed").list() });
+// For the tests that move a process between CPU models, which have no Python.
+Object.defineProperty(Module, "_multiplyMatrices", { value: host.multiplyMatrices });

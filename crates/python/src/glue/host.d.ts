@@ -25,6 +25,11 @@ export interface Host extends Bridge.Host {
   listOnDemand?(): { packages: [string, string][]; prefixes: string[] };
   /** Obtains the wheels that a heap with these versions lacks. Engines up to 0.5.0 lack this. */
   resolvePackages?(wanted: object, installed: Record<string, string>): (Package & { path: string })[];
+  /**
+   * Stores `left × right` in `output`, or returns false if a dimension is empty or an element is outside `memory`. Each of
+   * the three matrices is given as its address and the bytes to its next row and column. Engines up to 0.6.0 lack this.
+   */
+  multiplyMatrices?(memory: Uint8Array, itemBytes: number, rows: number, terms: number, columns: number, ...matrices: number[]): boolean;
   /** Writes random bytes, without recording that the run has read any. */
   fillSeed(bytes: Uint8Array): void;
   /** Ends the process, so that the run is never committed. */

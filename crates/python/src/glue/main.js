@@ -10,6 +10,7 @@ import { createMemoryCleaner } from "./free_memory.js";
 import { requireJournalFiles } from "./journals.js";
 import { loadRuntime, suspendable } from "./loader.js";
 import { FrameReader } from "./location.js";
+import { createProductAccelerator } from "./matrix_products.js";
 import { trackOpenFiles } from "./open_files.js";
 import { OverflowDetector } from "./overflows.js";
 import { createInstaller, resolvePackages } from "./packages.js";
@@ -70,6 +71,7 @@ export async function start(host) {
     locate: () => void frames.location(undefined),
     track_generator: reseeder.track.bind(reseeder),
     set_seeded: reseeder.setSeeded.bind(reseeder),
+    accelerate_matmul: createProductAccelerator(module, host),
     watch_ufunc: overflows.watchUfunc.bind(overflows),
     watch_dtype: overflows.watchDtype.bind(overflows),
     watch_cast: overflows.watchCast.bind(overflows),

@@ -262,12 +262,12 @@ const RELEASED = {
   "module": `
     Module builtinModules createRequire isBuiltin SourceMap register registerHooks runMain stripTypeScriptTypes
     _cache _extensions _pathCache globalPaths _load _nodeModulePaths _resolveFilename enableCompileCache
-    findSourceMap syncBuiltinESMExports wrap wrapper _prepareImport _installedPackages
+    findSourceMap syncBuiltinESMExports wrap wrapper _prepareImport _installedPackages _multiplyMatrices
   `,
   "module#Module": `
     Module builtinModules createRequire isBuiltin SourceMap register registerHooks runMain stripTypeScriptTypes
     _cache _extensions _pathCache globalPaths _load _nodeModulePaths _resolveFilename enableCompileCache
-    findSourceMap syncBuiltinESMExports wrap wrapper _prepareImport _installedPackages
+    findSourceMap syncBuiltinESMExports wrap wrapper _prepareImport _installedPackages _multiplyMatrices
   `,
   "module#Module#prototype": "require _compile",
   "net": `

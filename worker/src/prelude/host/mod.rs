@@ -115,6 +115,7 @@ pub fn object<'s>(scope: &mut v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Object>
         "abortPython" => python::abort,
         "fillSeed" => python::fill_seed,
         "markPythonLoaded" => python::mark_loaded,
+        "multiplyMatrices" => python::multiply_matrices,
         "sqlite" => sqlite::sqlite,
         "prepareSqlite" => sqlite::prepare_sqlite,
         "callNode" => calls::call_node,

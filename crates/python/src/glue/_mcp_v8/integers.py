@@ -21,5 +21,6 @@ def _adapt_numpy(numpy: Any) -> None:
         raise ImportError(f"NumPy {numpy.__version__} could return wrong integers here; the operator must supply version {supported}")
     # Reloading NumPy keeps its types and loops.
     if "numpy" not in hooks.user_views:
-        for name in "integer_checks", "integer_methods", "integer_libraries", "numpy_view":
+        # `matrix_products` depends on the same check of the version.
+        for name in "integer_checks", "integer_methods", "integer_libraries", "matrix_products", "numpy_view":
             import_module(f".{name}", __package__).install()

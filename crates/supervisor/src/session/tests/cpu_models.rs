@@ -21,7 +21,14 @@ const LEGS: u64 = 3;
 const NATIVE_CODE: &str = r#"{
     const crypto = require('crypto'), zlib = require('zlib'), text = 'añb€\n'.repeat(500), bytes = Buffer.from(text);
     const encrypt = name => crypto.createCipheriv(name, Buffer.alloc(32, 1), Buffer.alloc(12)).update(bytes);
+    const multiply = Floats => {
+        const size = Floats.BYTES_PER_ELEMENT, values = new Floats(20000).map((_, i) => Math.sin(i));
+        const left = [0, 300 * size, size], right = [6000 * size, size, 300 * size], output = [18000 * size, 37 * size, size];
+        require('assert')(require('module')._multiplyMatrices(values, size, 19, 300, 37, ...left, ...right, ...output));
+        return Buffer.from(values.buffer);
+    };
     const parts = [
+        multiply(Float32Array), multiply(Float64Array),
         ...['sha1', 'sha256', 'sha512', 'sha3-256'].map(name => crypto.createHash(name).update(bytes).digest()),
         encrypt('aes-256-gcm'), encrypt('chacha20-poly1305'), zlib.gzipSync(bytes), zlib.zstdCompressSync(bytes),
         Buffer.from(JSON.stringify([text, bytes.toString('base64'), new TextDecoder('latin1').decode(bytes)])),

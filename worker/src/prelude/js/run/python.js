@@ -5,7 +5,7 @@ const { RangeError, ReflectApply, define, globalThis, list } = internal.primordi
 const { RUN, cancelProgram, importModule, pauseHooks } = internal;
 const { requireBuiltin } = internal.modules;
 const { cutMiddle } = internal.text;
-const { abortPython, fillSeed, markPythonLoaded, print, shared, utf8Length } = host;
+const { abortPython, fillSeed, markPythonLoaded, multiplyMatrices, print, shared, utf8Length } = host;
 // A session may replace these globals before it loads the interpreter.
 const { clearTimeout, fetch, setTimeout, signal, sleep } = /** @type {any} */ (globalThis);
 
@@ -76,6 +76,7 @@ const load = async () => {
     builtins: { clearTimeout, fetch, setTimeout, signal, sleep },
     fatal: abortPython,
     fillSeed,
+    multiplyMatrices,
     sockets: () => requireBuiltin("internal:net/tcp/pull_socket"),
     stackBytes: WASM_STACK_BYTES,
     tools: () => ({ callTool: requireBuiltin("internal:tools/call").callTool, globals: requireBuiltin("internal:tools/globals") }),

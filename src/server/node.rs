@@ -205,6 +205,7 @@ fn start_python(services: &Services) -> AbortOnDropHandle<()> {
     ) else {
         return PythonSetup::withdraw(services.ready.clone(), services.cluster.clone());
     };
+    setup.enable_bytecode(services.workers.clone(), services.executions.runs());
     match services.sessions.clone() {
         Some(sessions) => setup.start(
             services.ready.clone(),

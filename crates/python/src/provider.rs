@@ -1,15 +1,17 @@
 //! Answers the blocking calls of the worker's `python_runtime.js`. Older engines use the same JSON.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use runs::workspace::{Failure, PythonSource, Workspace};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use supervisor::{RunLimits, Workers};
 use tokio::sync::watch;
 
+use super::bytecode::{BytecodeCache, SourceArchive};
 use super::distribution::Wheel;
 use super::error::Error;
 use super::sources::Sources;
@@ -25,6 +27,8 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 pub struct Provider {
     sources: Arc<Sources>,
     state: watch::Sender<State>,
+    /// Unset in a process that executes only one run.
+    bytecode: Arc<OnceLock<BytecodeCache>>,
 }
 
 #[derive(Clone)]
@@ -51,6 +55,10 @@ enum Request {
         wanted: Wanted,
         installed: BTreeMap<String, String>,
     },
+    Bytecode {
+        pyodide: String,
+        source: SourceArchive,
+    },
 }
 
 impl Provider {
@@ -58,7 +66,14 @@ impl Provider {
         Self {
             sources,
             state: watch::Sender::new(State::Pending),
+            bytecode: Arc::default(),
         }
+    }
+
+    pub fn enable_bytecode(&self, workers: Workers, largest_limits: RunLimits) {
+        self.bytecode.get_or_init(|| {
+            BytecodeCache::start(Arc::clone(&self.sources), workers, largest_limits)
+        });
     }
 
     pub fn publish(&self, supply: Supply) {
@@ -155,6 +170,16 @@ impl Provider {
                     fields
                 };
                 Ok(json!({"wheels": wheels.iter().map(describe).collect::<Value>()}))
+            }
+            Request::Bytecode { pyodide, source } => {
+                // An import can do without bytecode, so it does not wait for the set-up.
+                let supply = self.supply(Duration::ZERO).await?;
+                let cache = self.bytecode.get();
+                let bundle = match cache.filter(|_| supply.distribution.pyodide == pyodide) {
+                    Some(cache) => cache.grant(source, supply, workspace).await,
+                    None => None,
+                };
+                Ok(bundle.map_or_else(|| json!({}), |bundle| json!({"bundle": bundle})))
             }
         }
     }

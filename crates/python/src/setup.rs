@@ -70,6 +70,13 @@ impl PythonSetup {
         })
     }
 
+    /// Compiles each package in the background after its first use, so that later imports are faster. That pays only in a
+    /// process that executes several runs.
+    pub fn enable_bytecode(&self, workers: supervisor::Workers, runs: &Runs) {
+        self.provider
+            .enable_bytecode(workers, runs.largest_limits());
+    }
+
     /// Tells the cluster that this node no longer has Python, if it once had. Dropping the handle stops the task.
     pub fn withdraw(ready: Readiness, cluster: Cluster) -> AbortOnDropHandle<()> {
         AbortOnDropHandle::new(erased::spawn(async move {

@@ -13,6 +13,7 @@ use common::util::hex;
 use runs::packages::{Cache, DownloadError, Downloader, PackageFiles, SharedId, SharedPackages};
 use runs::workspace::PackSpool;
 use sha2::{Digest as _, Sha256};
+use storage::BlobId;
 use stored_data::blobs::{Blobs, Pack, PackEncoding};
 use url::Url;
 
@@ -134,7 +135,7 @@ impl Sources {
         candidate: &Candidate,
         stored: &[Wheel],
     ) -> Result<Arc<WheelFile>, Error> {
-        let key = format!("wheel {} {}", candidate.file_name, candidate.sha256);
+        let key = candidate.cache_key();
         if let Some(file) = self.wheels.get(&key) {
             return Ok(file);
         }
@@ -152,6 +153,34 @@ impl Sources {
             Ok((spawn_blocking(verify).await??, bytes))
         };
         self.wheels.fill(&key, fetch).await
+    }
+
+    /// Returns the contents of a wheel that the node or the cluster has verified, if it begins with this pack.
+    #[boxed]
+    pub async fn known_wheel(
+        &self,
+        candidate: &Candidate,
+        first_pack: BlobId,
+        stored: &[Wheel],
+    ) -> Option<Vec<u8>> {
+        let key = candidate.cache_key();
+        let files = match self.wheels.get(&key) {
+            Some(wheel) => Arc::clone(&wheel.files),
+            None => Arc::new(
+                self.cluster_files(candidate, SharedId::of(&key), stored)
+                    .await?,
+            ),
+        };
+        if files.packs.first()?.id != first_pack {
+            return None;
+        }
+        let file = candidate.file_name.clone();
+        spawn_blocking(move || files.read(&file)).await.ok()?
+    }
+
+    /// The cluster's package cache, in a process with sessions.
+    pub fn cluster_cache(&self) -> Option<&SharedPackages> {
+        self.storage.get().map(|(_, shared)| shared)
     }
 
     /// Offers a wheel that no template has to the cluster's cache.
@@ -174,12 +203,21 @@ impl Sources {
         id: SharedId,
         stored: &[Wheel],
     ) -> Option<Vec<u8>> {
-        let files = match stored.iter().find(|wheel| wheel.sha256 == candidate.sha256) {
-            Some(wheel) => self.stored_files(&wheel.archive).await?,
-            None => Box::pin(self.storage.get()?.1.get(id, &self.spool)).await?,
-        };
+        let files = self.cluster_files(candidate, id, stored).await?;
         let file = candidate.file_name.clone();
         spawn_blocking(move || files.read(&file)).await.ok()?
+    }
+
+    async fn cluster_files(
+        &self,
+        candidate: &Candidate,
+        id: SharedId,
+        stored: &[Wheel],
+    ) -> Option<PackageFiles> {
+        match stored.iter().find(|wheel| wheel.sha256 == candidate.sha256) {
+            Some(wheel) => self.stored_files(&wheel.archive).await,
+            None => Box::pin(self.cluster_cache()?.get(id, &self.spool)).await,
+        }
     }
 
     async fn download(&self, owner: &Owner, candidate: &Candidate) -> Result<Vec<u8>, Error> {
@@ -226,6 +264,12 @@ impl Sources {
             });
         }
         Ok(bytes)
+    }
+}
+
+impl Candidate {
+    fn cache_key(&self) -> String {
+        format!("wheel {} {}", self.file_name, self.sha256)
     }
 }
 

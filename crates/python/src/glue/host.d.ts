@@ -26,6 +26,14 @@ export interface Host extends Bridge.Host {
   /** Obtains the wheels that a heap with these versions lacks. Engines up to 0.5.0 lack this. */
   resolvePackages?(wanted: object, installed: Record<string, string>): (Package & { path: string })[];
   /**
+   * Fills `target` from the bytecode bundle of a wheel or of the standard library's ZIP file. Returns false if the node has
+   * none yet. Engines up to 0.6.0 lack this and the next two.
+   */
+  readBytecode?(archivePath: string, offset: number, target: Uint8Array): boolean;
+  /** Returns the archive to compile. This and `submitBytecode` throw, except in the node's own compiler runs. */
+  receiveArchive?(): Uint8Array;
+  submitBytecode?(bundle: Uint8Array): void;
+  /**
    * Stores `left × right` in `output`, or returns false if a dimension is empty or an element is outside `memory`. Each of
    * the three matrices is given as its address and the bytes to its next row and column. Engines up to 0.6.0 lack this.
    */

@@ -4,6 +4,7 @@
 
 import { Buffer } from "node:buffer";
 import { installBridge } from "./bridge.js";
+import { createBytecodeFunctions } from "./bytecode.js";
 import { installDevices } from "./devices.js";
 import { fileActivity } from "./files.js";
 import { createMemoryCleaner } from "./free_memory.js";
@@ -65,6 +66,7 @@ export async function start(host) {
     list_on_demand: () => stringify(host.listOnDemand?.() ?? { packages: [], prefixes: [] }),
     resolve_packages: (/** @type {string} */ request) => stringify(resolvePackages(host, parse(request))),
     install_package: createInstaller(pyodide, host),
+    ...createBytecodeFunctions(pyodide, host),
     list_writable_files: openFiles.list,
     schedule: scheduler.schedule,
     when_idle: scheduler.whenIdle,

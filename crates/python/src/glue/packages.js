@@ -99,12 +99,14 @@ export function createInstaller({ FS, ERRNO_CODES }, host) {
     },
   };
 
-  /** @param {FileNode} parent @param {string} name @param {ZipEntry} entry */
-  function createFile(parent, name, { data, isDeflated, sizeBytes }) {
+  /** @param {FileNode} parent @param {string} name @param {ZipEntry} entry @param {string} wheelPath */
+  function createFile(parent, name, { data, isDeflated, sizeBytes }, wheelPath) {
     // The packages of one namespace may contain the same file.
     if (Object.hasOwn(parent.contents, name)) FS.unlink(`${FS.getPath(parent)}/${name}`);
     const node = parent.node_ops.mknod(parent, name, 0o100755, 0);
     node.usedBytes = sizeBytes;
+    // For `bytecode.js`.
+    node.wheelPath = wheelPath;
     if (!isDeflated) {
       node.contents = data;
       return;
@@ -116,7 +118,8 @@ export function createInstaller({ FS, ERRNO_CODES }, host) {
 
   return (name, directory, archivePath) => {
     try {
-      const { buffer, byteOffset, length } = readFileSync(archivePath ?? host.installPackage(name));
+      const wheelPath = archivePath ?? host.installPackage(name);
+      const { buffer, byteOffset, length } = readFileSync(wheelPath);
       /** @type {Map<string, FileNode>} */
       const parents = new Map();
       for (const entry of readZipDirectory(new Uint8Array(buffer, byteOffset, length))) {
@@ -125,7 +128,7 @@ export function createInstaller({ FS, ERRNO_CODES }, host) {
         if (!parents.has(parentPath)) FS.mkdirTree(parentPath);
         const parent = parents.get(parentPath) ?? FS.lookupPath(parentPath).node;
         parents.set(parentPath, parent);
-        createFile(parent, path.slice(parentPath.length), entry);
+        createFile(parent, path.slice(parentPath.length), entry, wheelPath);
       }
       return undefined;
     } catch (error) {

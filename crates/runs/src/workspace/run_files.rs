@@ -27,8 +27,8 @@ use supervisor::BlockingResult;
 /// Limits on the tool lists that one run records. A worker requests one list for each server, and one for all.
 const TOOL_LISTS_MAX: usize = 1000;
 const TOOL_LIST_KEY_BYTES_MAX: usize = 1024;
-/// Maximum number of different Python requests of one run. A worker makes two, and one for each installation.
-const PYTHON_REQUESTS_MAX: usize = 500;
+/// Maximum number of different Python requests of one run. A worker makes two, and up to two for each wheel.
+const PYTHON_REQUESTS_MAX: usize = 1000;
 
 /// The file-related part of an execution request.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -141,7 +141,7 @@ impl Workspace {
     }
 
     /// Creates an empty workspace for another run on the same node.
-    pub(crate) fn sibling(&self) -> Arc<Self> {
+    pub fn sibling(&self) -> Arc<Self> {
         Self::new(self.all.clone(), &self.owner, None, self.projects.clone())
     }
 
@@ -165,7 +165,7 @@ impl Workspace {
 
     /// Builds the file settings that are sent to the worker with the code. `is_kept` is true for a run in a session or
     /// heap, whose process is retained.
-    pub(crate) async fn file_settings(self: &Arc<Self>, is_kept: bool) -> RunFileSettings {
+    pub async fn file_settings(self: &Arc<Self>, is_kept: bool) -> RunFileSettings {
         if is_kept {
             self.encoding.get_or_init(|| self.all.pack_encoding());
         }
@@ -386,7 +386,7 @@ impl Workspace {
     }
 
     /// Whether a pack that one of the run's files has used will be in the history of its commit. A staged one is kept.
-    pub(crate) async fn retain_pack(&self, id: BlobId) -> bool {
+    pub async fn retain_pack(&self, id: BlobId) -> bool {
         if locked(&self.staged).pin(id) || locked(&self.inputs).0.packs.contains(&id) {
             return true;
         }

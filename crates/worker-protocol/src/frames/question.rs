@@ -19,8 +19,8 @@ pub enum Topic {
     Pause = 5,
     /// Fetch the cached result of an earlier package import, if any. The request and bytes are opaque to the node.
     Prepared = 6,
-    /// Used by the run that prepares an import: first to get the request, then to submit the bytes. The node rejects
-    /// this topic from any other run.
+    /// Used by the run that prepares an import or compiles a wheel: first to get the request, then to submit the bytes.
+    /// The node rejects this topic from any other run.
     Preparing = 7,
     /// List the tools of other MCP servers.
     Tools = 8,

@@ -1,8 +1,9 @@
 // Obtains Pyodide, the glue and wheels from the node, as directories under /packages. The node's side is
 // `python::provider`. A replay finds a response by the text of its request, so the requests must not change.
 
-const { PYTHON, ask } = require("internal:ask");
-const { directoryOf, installed } = require("internal:modules/installed");
+const { PREPARING, PYTHON, ask } = require("internal:ask");
+const { directoryOf, installed, ownerOf } = require("internal:modules/installed");
+const packs = require("internal:workspace/packs");
 
 /**
  * @typedef {{ id: string, integrity: string, packs: [string, number][], index_end: number, code_end: number }} Archive
@@ -57,13 +58,40 @@ const availableWheels = (own, list) => {
   return [...retainedWheels(own, list), ...missing];
 };
 
+/**
+ * The bytecode that this heap has received, by the path of its wheel. It is not mounted, because the session's files,
+ * their limit and its list of packages must not depend on when the node had compiled a wheel.
+ * @type {Map<string, { packs: [string, number][], start: number }>}
+ */
+const bundles = new Map();
+
+/** Without a bundle, the node gives the same response until the run ends. @param {Distribution} own @param {string} path */
+const bundleOf = ({ pyodide }, path) => {
+  const archive = ownerOf(path);
+  if (archive !== undefined && !bundles.has(path)) {
+    const source = { file_name: path.slice(path.lastIndexOf("/") + 1), integrity: archive.integrity, pack: archive.packs[0][0] };
+    const { bundle } = ask(PYTHON, { operation: "bytecode", pyodide, source }).reply;
+    if (bundle === undefined) return undefined;
+    for (const [pack, bytes] of bundle.packs) packs.count(pack, bytes);
+    bundles.set(path, bundle);
+  }
+  return bundles.get(path);
+};
+
+/** @param {Uint8Array} [body] */
+const exchangeWithCompiler = (body) => {
+  const { reply, bytes } = ask(PREPARING, {}, body);
+  if (reply.error !== undefined) throw new Error("only the node compiles packages");
+  return bytes;
+};
+
 /** Requests the node's distribution, which then belongs to this heap. */
 exports.open = () => {
   /** @type {Distribution} */
   const own = request({ operation: "open" });
   // A wheel may be mounted much later, so its packs count as used from now on.
   for (const wheel of own.wheels) {
-    for (const [pack, bytes] of wheel.archive.packs) require("internal:workspace/packs").count(pack, bytes);
+    for (const [pack, bytes] of wheel.archive.packs) packs.count(pack, bytes);
   }
   return {
     runtimeDirectory: mount(own.runtime),
@@ -86,6 +114,26 @@ exports.open = () => {
       if (file === undefined) throw new Error(`${name} is unavailable: ${list.reason}`);
       return `${mount(file.archive)}/${file.file_name}`;
     },
+
+    /** @param {string} path @param {number} offset @param {Uint8Array} target */
+    readBytecode(path, offset, target) {
+      const bundle = bundleOf(own, path);
+      if (bundle === undefined) return false;
+      let position = bundle.start + offset;
+      let filled = 0;
+      for (const [pack, bytes] of bundle.packs) {
+        const count = Math.min(bytes - position, target.length - filled);
+        if (count > 0) {
+          packs.read(pack, position, target.subarray(filled, filled + count));
+          filled += count;
+        }
+        position = Math.max(position - bytes, 0);
+      }
+      return filled === target.length;
+    },
+
+    receiveArchive: () => exchangeWithCompiler(),
+    submitBytecode: (/** @type {Uint8Array} */ bundle) => void exchangeWithCompiler(bundle),
 
     listOnDemand() {
       const { on_demand: packages = [], prefixes = [] } = currentList(own);

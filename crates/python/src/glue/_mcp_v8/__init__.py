@@ -3,6 +3,10 @@
 
 async def warm_up() -> None:
     """Prepares this heap to be the template of Python runs."""
+    from . import packages
+
+    # Importing `warming` must not make the node compile the standard library beside the build.
+    packages.may_download = False
     from . import warming
 
     await warming.warm_up()

@@ -10,6 +10,7 @@ from typing import Any, TextIO
 
 from . import (
     bridge,
+    bytecode,
     cells,
     event_loop,
     exits,
@@ -66,6 +67,8 @@ def install() -> None:
     _builtins.update(display=display, exit=sys.exit, quit=sys.exit)
     for module in hooks, cells, event_loop, packages, randomness, integers, figures, texts, exits, bridge:
         module.install()
+    # Last, so that loading the interpreter asks the node for no bytecode.
+    bytecode.install()
 
 
 def display(*objects: object, raw: bool = False, display_id: object = None, **_options: object) -> object:

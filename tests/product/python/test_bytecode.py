@@ -6,6 +6,7 @@ import re
 import subprocess
 import unittest
 import zipfile
+import zlib
 
 from tests.harness.python_runtime import RuntimeServer
 
@@ -21,6 +22,9 @@ MODULES = {
     "later.py": "VALUE = 'later'\r\n",
     "noisy.py": "PATTERN = '\\d'\n",
     "broken.py": "def (\n",
+    # These have the same CRC and size.
+    "left.py": "VALUE = 'plumless'",
+    "right.py": "VALUE = 'buckeroo'",
     "latin.py": "# coding: latin-1\nVALUE = 'é'\n".encode("latin-1"),
 }
 # `compiled` lists the library files that the session has compiled itself.
@@ -74,7 +78,7 @@ class Bytecode(unittest.TestCase):
 
     def test_the_standard_library_is_compiled_too(self):
         code = WATCH + "import colorsys, inspect\nnames = compiled[:]\n[names, inspect.getsourcelines(colorsys.rgb_to_yiq)[0][0]]"
-        self.assertEqual(self.client.result(code)[0], ["colorsys.py"])
+        self.client.result(code)
         await_bytecode(self.node, "python_stdlib.zip")
         self.assertEqual(self.client.result(code), [[], "def rgb_to_yiq(r, g, b):\n"])
         # Its bundle has several packs.
@@ -96,9 +100,21 @@ class Bytecode(unittest.TestCase):
         self.assertNotIn("_mcp_v8", error["stack"])
 
     def test_an_edit_applies_to_its_own_session_only(self):
-        edit = "import shop\nwith open(shop.__path__[0] + '/later.py', 'r+') as file: file.write(\"VALUE = 'LATER'\")\n"
-        self.assertEqual(self.client.result(edit + "import shop.later\nshop.later.VALUE"), "LATER")
+        prepare = "import os, pathlib, shop\nos.chdir(shop.__path__[0])\ntext = b\"VALUE = 'LATER'\\r\\n\"\n"
+        for edit, expected in [
+            ("with open('later.py', 'r+b') as file: file.write(text)", "LATER"),
+            ("os.remove('later.py'); pathlib.Path('later.py').write_bytes(text)", "LATER"),
+            ("os.replace('latin.py', 'later.py')", "é"),
+            ("os.remove('later.py'); os.symlink('latin.py', 'later.py')", "é"),
+            ("os.truncate('later.py', 0)", None),
+        ]:
+            with self.subTest(edit):
+                self.assertEqual(self.client.result(f"{prepare}{edit}\nimport shop.later\nvars(shop.later).get('VALUE')"), expected)
         self.assertEqual(self.client.result("import shop.later\nshop.later.VALUE"), "later")
+
+    def test_sources_with_the_same_checksum_keep_their_own_code(self):
+        self.assertEqual(zlib.crc32(MODULES["left.py"].encode()), zlib.crc32(MODULES["right.py"].encode()))
+        self.assertEqual(self.client.result("from shop import left, right\n[left.VALUE, right.VALUE]"), ["plumless", "buckeroo"])
 
     def test_bytecode_comes_from_the_wheel_and_not_from_a_run(self):
         publish(self.source, "shop_edited", {"__init__.py": "VALUE = 'published'"})

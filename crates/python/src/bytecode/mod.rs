@@ -30,7 +30,7 @@ use super::supply::Supply;
 
 const STANDARD_LIBRARY_FILE: &str = "python_stdlib.zip";
 const BUNDLE_FILE: &str = "bytecode";
-/// The modules that do not fit are left out. SymPy, the largest of the default packages, needs 8 MiB.
+/// The modules that do not fit are left out. SymPy, the largest of the default packages, needs 9 MiB.
 const BUNDLE_BYTES_MAX: u64 = 32 << 20;
 /// With less memory for bundles, the node would keep compiling those that it has evicted.
 const CACHE_BYTES_MIN: u64 = 4 << 20;

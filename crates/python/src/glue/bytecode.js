@@ -6,10 +6,14 @@
 export function createBytecodeFunctions({ FS, _module: module }, host) {
   const view = (/** @type {number} */ address, /** @type {number} */ length) => module.HEAPU8.subarray(address, address + length);
   return {
-    /** Returns the path of the archive that a module came from. @param {string} path */
-    archive_of(path) {
-      if (/^\/lib\/python\d+\.zip\//.test(path)) return `${host.runtimeDirectory}/python_stdlib.zip`;
-      return FS.analyzePath(path).object?.wheelPath;
+    standard_library_archive: `${host.runtimeDirectory}/python_stdlib.zip`,
+
+    /** Returns the CRC, size and wheel of a file that is as it was installed. @param {string} path */
+    describe_installed_file(path) {
+      // This is much faster than `FS.lookupPath`, and need not follow links.
+      let node = FS.root;
+      for (const name of path.slice(1).split("/")) node = FS.isDir(node?.mode) ? node.contents?.[name] : undefined;
+      return node?.wheelPath === undefined || node.isModified ? undefined : `${node.crc} ${node.usedBytes} ${node.wheelPath}`;
     },
 
     /** @param {string} archivePath @param {number} offset @param {number} address @param {number} length */

@@ -7,7 +7,7 @@
 import { readFileSync } from "node:fs";
 import { inflateRawSync } from "node:zlib";
 
-/** @typedef {{ name: string, sizeBytes: number, isDeflated: boolean, data: Uint8Array }} ZipEntry */
+/** @typedef {{ name: string, sizeBytes: number, crc: number, isDeflated: boolean, data: Uint8Array }} ZipEntry */
 
 const END_SIGNATURE = 0x06054b50;
 const END_BYTES = 22;
@@ -41,7 +41,8 @@ function readZipDirectory(archive) {
     if (dataEnd > end || (method !== STORED && method !== DEFLATED)) throw new Error(`${name} has an unsupported ZIP format`);
     if (name.split("/").includes("..")) throw new Error(`${name} is outside the package`);
     if (!name.endsWith("/")) {
-      entries.push({ name, sizeBytes: u32(offset + 24), isDeflated: method === DEFLATED, data: archive.subarray(dataStart, dataEnd) });
+      const data = archive.subarray(dataStart, dataEnd);
+      entries.push({ name, sizeBytes: u32(offset + 24), crc: u32(offset + 16), isDeflated: method === DEFLATED, data });
     }
     offset = nameEnd + u16(offset + 30) + u16(offset + 32);
   }
@@ -100,19 +101,20 @@ export function createInstaller({ FS, ERRNO_CODES }, host) {
   };
 
   /** @param {FileNode} parent @param {string} name @param {ZipEntry} entry @param {string} wheelPath */
-  function createFile(parent, name, { data, isDeflated, sizeBytes }, wheelPath) {
+  function createFile(parent, name, { data, isDeflated, sizeBytes, crc }, wheelPath) {
     // The packages of one namespace may contain the same file.
     if (Object.hasOwn(parent.contents, name)) FS.unlink(`${FS.getPath(parent)}/${name}`);
     const node = parent.node_ops.mknod(parent, name, 0o100755, 0);
     node.usedBytes = sizeBytes;
     // For `bytecode.js`.
     node.wheelPath = wheelPath;
+    node.crc = crc;
+    node.stream_ops = lazyOperations;
     if (!isDeflated) {
       node.contents = data;
       return;
     }
     node.deflated = data;
-    node.stream_ops = lazyOperations;
     Object.defineProperty(node, "contents", lazyContents);
   }
 

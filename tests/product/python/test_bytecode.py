@@ -164,13 +164,14 @@ class Faults(unittest.TestCase):
         self.assertEqual(node.client.result(code), [["m11.py"], 200_000])
         self.assertEqual(compilations(node, "shop_large"), 1)
 
-    def test_a_wheel_that_crashes_the_compiler_affects_no_other(self):
+    def test_a_wheel_that_exhausts_the_compilers_memory_affects_no_other(self):
         # The syntax tree takes more than the run's memory.
         publish(self.source, "shop_huge", {"__init__.py": "VALUE = 1", "table.py": "x = [" + "[a]," * 1_000_000 + "]"})
         node = start_node(self.enterContext, self.source, "--memory-mb=256", "--memory-mb-max=256")
         self.assertEqual(node.client.result("import shop_huge, shop\nshop_huge.VALUE"), 1)
         await_bytecode(node, "shop-1")
-        self.assertEqual(node.client.result(WATCH + "import shop\nnames = compiled[:]\nimport shop_huge\n[names, shop_huge.VALUE]"), [[], 1])
+        code = WATCH + "import shop\nnames = compiled[:]\nimport shop_huge\n[names, shop_huge.VALUE]"
+        self.assertEqual(node.client.result(code), [[], 1])
 
     # This loads the interpreter three times.
     if IS_SOAK:

@@ -160,6 +160,8 @@ class Faults(unittest.TestCase):
         code = WATCH + "import shop_large.m0, shop_large.m11\n[compiled, len(shop_large.m11.VALUE)]"
         self.assertEqual(node.client.result(code), [["m0.py", "m11.py"], 200_000])
         node.wait_until("the cluster's copy of both", lambda: node.log().count("stored a package in the cluster") == 2, interval_secs=0.5)
+        # The compiler's process is still waiting for another job.
+        self.assertEqual(node.stop(), 0)
         node.restart()
         self.assertEqual(node.client.result(code), [["m11.py"], 200_000])
         self.assertEqual(compilations(node, "shop_large"), 1)

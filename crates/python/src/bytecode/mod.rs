@@ -24,7 +24,6 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use self::compiler::{Compiler, CompilerError};
-use super::runtime;
 use super::sources::{Candidate, Sources};
 use super::supply::Supply;
 
@@ -105,16 +104,15 @@ impl SourceArchive {
         packs.any(|(pack, _)| *pack == self.pack) || workspace.retain_pack(self.pack).await
     }
 
-    /// Returns the node's own copy, if it has one whose first pack is the named one.
+    /// Returns the node's own copy, if it has one whose first pack is the named one. The standard library's is empty,
+    /// because the compiler has loaded that file anyway.
     async fn contents(&self, sources: &Sources, supply: &Supply) -> Option<Vec<u8>> {
         let distribution = &supply.distribution;
         if self.file_name == STANDARD_LIBRARY_FILE {
             let runtime = &distribution.runtime;
-            if self.integrity != runtime.integrity || self.pack != runtime.packs.first()?.0 {
-                return None;
-            }
-            let files = runtime::files(sources, Some(runtime)).await;
-            return files.ok()?.remove(STANDARD_LIBRARY_FILE);
+            let is_own =
+                self.integrity == runtime.integrity && self.pack == runtime.packs.first()?.0;
+            return is_own.then(Vec::new);
         }
         let sha256 = BASE64_STANDARD.decode(self.integrity.strip_prefix("sha256-")?);
         let candidate = Candidate {

@@ -30,7 +30,7 @@ export interface Host extends Bridge.Host {
    * none yet. Engines up to 0.6.0 lack this and the next two.
    */
   readBytecode?(archivePath: string, offset: number, target: Uint8Array): boolean;
-  /** Returns the archive to compile. This and `submitBytecode` throw, except in the node's own compiler runs. */
+  /** Returns the wheel to compile, or no bytes for the standard library. This and the next throw, except in the node's compiler. */
   receiveArchive?(): Uint8Array;
   submitBytecode?(bundle: Uint8Array): void;
   /**

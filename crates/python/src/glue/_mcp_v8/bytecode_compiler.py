@@ -10,7 +10,7 @@ from zipfile import ZipFile, ZipInfo
 
 from _mcp_v8_core import receive_archive, submit_bytecode
 
-from .bytecode import ENTRY, HEADER, KEY
+from .bytecode import ENTRY, HEADER, KEY, STANDARD_LIBRARY
 
 SOURCE_BYTES_MAX = 4 << 20
 
@@ -19,7 +19,8 @@ def compile_archive(bundle_bytes_max: int) -> None:
     """A module that is left out is compiled by each import, which then also reports its errors and warnings."""
     index = bytearray()
     modules = bytearray()
-    with ZipFile(BytesIO(receive_archive().to_bytes())) as archive, warnings.catch_warnings(action="error"):
+    wheel = receive_archive().to_bytes()
+    with ZipFile(BytesIO(wheel) if wheel else STANDARD_LIBRARY) as archive, warnings.catch_warnings(action="error"):
         members_by_key = defaultdict(list)
         for member in archive.infolist():
             members_by_key[KEY.pack(member.CRC, min(member.file_size, SOURCE_BYTES_MAX))].append(member)

@@ -123,7 +123,7 @@ async fn local(
     let packages = Packages::new(&config, &egress, None);
     let runs = Runs::standalone(workers.clone(), egress.clone(), packages, config.run);
     if source.language == LanguageArg::Python
-        && let Some(setup) = PythonSetup::new(&runs, &config.net, &egress)
+        && let Some(setup) = PythonSetup::new(&runs, &config.net, &egress, config.state)
     {
         setup
             .start_standalone()

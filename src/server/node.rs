@@ -202,6 +202,7 @@ fn start_python(services: &Services) -> AbortOnDropHandle<()> {
         services.executions.runs(),
         &services.config.net,
         &services.egress,
+        services.config.state,
     ) else {
         return PythonSetup::withdraw(services.ready.clone(), services.cluster.clone());
     };

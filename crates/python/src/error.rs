@@ -84,6 +84,19 @@ pub enum SetupError {
     Cluster(#[from] sessions::Error),
 }
 
+impl SetupError {
+    /// Whether a layer cannot be opened, which a retry would not change.
+    pub(crate) fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::Cluster(sessions::Error::Damaged { .. })
+                | Self::Template(templates::Error::Run(runs::run::Error::Session(
+                    sessions::Error::Damaged { .. }
+                )))
+        )
+    }
+}
+
 impl Error {
     /// Whether a source lacks the file, which a retry would not change.
     pub(crate) fn is_absence(&self) -> bool {

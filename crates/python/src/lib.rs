@@ -4,12 +4,15 @@
 //! `runs` as any other.
 //!
 //! * `setup`: the background task; `template`: the stored templates.
+//! * `builder`: obtains a template's layers; `cache`: keeps them in the user's cache directory.
 //! * `resolver`, `demands`: choose the wheels; `sources`, `runtime`: download and verify; `lock_file`, `index`: formats.
 //! * `distribution`: the stored result; `supply`: assembles and extends it; `provider`: answers a worker's requests.
 //! * `bytecode`: compiles each wheel's modules once, for all sessions.
 //! * `glue_files`: embeds `glue/`, which runs in the worker; `time_zones`: the database that comes with it.
 
 mod bytecode;
+mod builder;
+mod cache;
 mod demands;
 mod distribution;
 mod error;

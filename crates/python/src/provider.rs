@@ -29,6 +29,8 @@ pub struct Provider {
     state: watch::Sender<State>,
     /// Unset in a process that executes only one run.
     bytecode: Arc<OnceLock<BytecodeCache>>,
+    /// Whether it serves the build of a template, whose responses must not reveal the rest of the configuration.
+    is_for_build: bool,
 }
 
 #[derive(Clone)]
@@ -66,6 +68,7 @@ impl Provider {
         Self {
             sources,
             state: watch::Sender::new(State::Pending),
+            is_for_build: false,
             bytecode: Arc::default(),
         }
     }
@@ -76,8 +79,18 @@ impl Provider {
         });
     }
 
-    pub fn publish(&self, supply: Supply) {
-        self.state.send_replace(State::Ready(Arc::new(supply)));
+    pub fn for_build(sources: Arc<Sources>, supply: Arc<Supply>) -> Self {
+        Self {
+            state: watch::Sender::new(State::Ready(supply)),
+            is_for_build: true,
+            ..Self::new(sources)
+        }
+    }
+
+    pub fn publish(&self, supply: Supply) -> Arc<Supply> {
+        let supply = Arc::new(supply);
+        self.state.send_replace(State::Ready(Arc::clone(&supply)));
+        supply
     }
 
     /// Reports why there is no distribution, unless there is one.
@@ -125,7 +138,11 @@ impl Provider {
                 Ok(json!(supply.distribution))
             }
             Request::List { pyodide } => {
-                let packages = self.sources.config.offered_packages();
+                let mut packages = self.sources.config.offered_packages();
+                if self.is_for_build {
+                    packages.on_demand.clear();
+                    packages.prefixes.clear();
+                }
                 let listed: Vec<_> = packages
                     .preloaded
                     .iter()

@@ -69,7 +69,7 @@ async fn stored_files(sources: &Sources, archive: Option<&Archive>) -> Option<Fi
         .ok()
 }
 
-async fn local_files(sources: &Sources) -> Result<Files, Error> {
+pub async fn local_files(sources: &Sources) -> Result<Files, Error> {
     let mut files = Files::new();
     for file in RUNTIME_FILES {
         files.insert(file.to_owned(), sources.local_file(file).await?);

@@ -7,7 +7,7 @@ use base::erased::{self, boxed};
 use cluster::node::Cluster;
 use cluster::proto::TemplateRecord;
 use cluster::state::Feature;
-use common::config::NetConfig;
+use common::config::{NetConfig, StateConfig};
 use common::util::backoff::Backoff;
 use egress::Egress;
 use runs::packages::Downloader;
@@ -20,6 +20,8 @@ use supervisor::EngineId;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::builder::Builder;
+use super::cache::CacheEntry;
 use super::distribution::Distribution;
 use super::error::SetupError as Error;
 use super::provider::Provider;
@@ -41,11 +43,12 @@ pub struct PythonSetup {
     packages: Vec<String>,
     sources: Arc<Sources>,
     provider: Provider,
+    builder: Builder,
 }
 
 impl PythonSetup {
     /// Returns `None` if Python is off. Otherwise, runs wait for the interpreter until a `start` method supplies it.
-    pub fn new(runs: &Runs, net: &NetConfig, egress: &Egress) -> Option<Self> {
+    pub fn new(runs: &Runs, net: &NetConfig, egress: &Egress, state: StateConfig) -> Option<Self> {
         let config = runs.config().python.clone()?;
         let packages = config.packages.preloaded_entries();
         if !config.unavailable.is_empty() {
@@ -64,6 +67,7 @@ impl PythonSetup {
         let provider = Provider::new(Arc::clone(&sources));
         runs.workspaces().enable_python(provider.clone());
         Some(Self {
+            builder: Builder::new(runs.clone(), Arc::clone(&sources), state),
             packages,
             sources,
             provider,
@@ -93,7 +97,7 @@ impl PythonSetup {
     /// # Errors
     /// A file is unavailable or fails its check, or the packages cannot be resolved.
     pub async fn start_standalone(self) -> Result<(), Error> {
-        self.publish(Vec::new()).await
+        self.publish(Vec::new()).await.map(drop)
     }
 
     /// Obtains the distribution for a node without sessions, and keeps it in memory. Dropping the handle stops the task.
@@ -223,16 +227,26 @@ impl PythonSetup {
             }
             sleep(QUEUE_POLL_PERIOD).await;
         }
-        self.publish(store.distributions(previous).await).await?;
-        store.sessions.set_python_template(PythonTemplate::Building);
-        tracing::info!(template = name, "building the Python template");
-        store.build(name, &self.packages).await
+        let version = store.version(name);
+        let workers = store.sessions.current_workers().await?;
+        let stored = store.distributions(previous).await;
+        let entry = self.builder.first_entry(&workers).await;
+        let supply = async {
+            let supply = self.publish(stored).await?;
+            store.sessions.set_python_template(PythonTemplate::Building);
+            Ok(supply)
+        };
+        let layer = self
+            .builder
+            .first_layer(&workers, entry.as_ref(), Box::pin(supply))
+            .await?;
+        let written = store.put(name, version, &self.packages, &layer).await;
+        CacheEntry::discard_if_damaged(entry.as_ref(), written).await
     }
 
-    async fn publish(&self, templates: Vec<Distribution>) -> Result<(), Error> {
-        self.provider
-            .publish(Supply::assemble(&self.sources, templates).await?);
-        Ok(())
+    async fn publish(&self, templates: Vec<Distribution>) -> Result<Arc<Supply>, Error> {
+        let supply = Supply::assemble(&self.sources, templates).await?;
+        Ok(self.provider.publish(supply))
     }
 
     async fn back_off(&self, error: Error, backoff: &mut Backoff) {

@@ -96,6 +96,18 @@ impl Supply {
         })
     }
 
+    /// Whether an assembled distribution has a wheel whose version the lock file does not fix.
+    pub fn has_index_wheels(&self) -> bool {
+        let is_locked = |wheel: &Wheel| {
+            let locked = self
+                .lock
+                .get()
+                .and_then(|lock| lock.packages.get(&wheel.name));
+            locked.is_some_and(|locked| locked.sha256 == wheel.sha256)
+        };
+        !self.distribution.wheels.iter().all(is_locked)
+    }
+
     /// Makes an archive of the distribution readable by a run, and part of its commit.
     pub fn grant(&self, archive: &Archive, workspace: &Workspace) {
         for (id, _) in &archive.packs {

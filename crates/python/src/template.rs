@@ -1,4 +1,4 @@
-//! Builds, finds and deletes Python templates. A template is also where the cluster stores its distribution.
+//! Stores, finds and deletes Python templates. A template is also where the cluster stores its distribution.
 
 use std::cmp::Reverse;
 
@@ -8,10 +8,10 @@ use cluster::proto::TemplateRecord;
 use common::caller::Caller;
 use common::config::PYODIDE_VERSION;
 use common::util::hex;
-use runs::run::{ExecutionRequest, Language, PYTHON_SETUP_CODE, StoredReply};
+use runs::run::{PYTHON_SETUP_CODE, StoredReply};
 use runs::templates::{TemplateOptions, TemplateSource, Templates, is_python_template};
 use serde::Deserialize as _;
-use sessions::{HeapId, PYTHON_TEMPLATE_PREFIX, Sessions, python_claims as claims};
+use sessions::{HeapId, PYTHON_TEMPLATE_PREFIX, Sessions, TemplateLayer, python_claims as claims};
 use sha2::{Digest as _, Sha256};
 use supervisor::EngineId;
 
@@ -50,6 +50,11 @@ pub fn template_name(engine: EngineId, packages: &[String]) -> String {
 impl TemplateStore {
     pub fn record(&self, name: &str) -> Option<TemplateRecord> {
         self.cluster.state().templates().owned("", name).cloned()
+    }
+
+    /// The version that a conditional write of this template expects.
+    pub fn version(&self, name: &str) -> u64 {
+        self.record(name).map_or(0, |record| record.version)
     }
 
     /// Returns the template, unless it is missing or `template rebuild` has moved it to another engine.
@@ -92,15 +97,14 @@ impl TemplateStore {
     }
 
     #[boxed]
-    pub async fn build(&self, name: &str, packages: &[String]) -> Result<(), Error> {
+    pub async fn put(
+        &self,
+        name: &str,
+        replaced_version: u64,
+        packages: &[String],
+        layer: &TemplateLayer,
+    ) -> Result<(), Error> {
         let caller = Caller::anonymous_admin();
-        let request = ExecutionRequest {
-            code: PYTHON_SETUP_CODE.to_owned(),
-            language: Language::Python,
-            // Otherwise the run would wait for the template that it builds.
-            template: Some(String::new()),
-            ..ExecutionRequest::new(&caller)
-        };
         let list = if packages.is_empty() {
             "its standard library".to_owned()
         } else {
@@ -109,20 +113,11 @@ impl TemplateStore {
         let options = TemplateOptions {
             shared: Some(true),
             description: Some(format!("Python with {list:.LISTED_CHARS_MAX$}")),
-            if_version: Some(self.record(name).map_or(0, |record| record.version)),
+            if_version: Some(replaced_version),
             preload: Some(format!("pyodide@{PYODIDE_VERSION}")),
         };
-        let heap = Box::pin(self.templates.build(request)).await?;
-        // A follower may not have applied the commit yet.
-        self.sessions.refresh().await?;
-        for warning in self.reply(heap).await?.warnings {
-            tracing::warn!(
-                template = name,
-                ?warning,
-                "the Python template's run reported a problem"
-            );
-        }
-        let source = TemplateSource::Heap(heap);
+        let _pin = self.sessions.import_layer(layer).await?;
+        let source = TemplateSource::Heap(layer.heap);
         self.templates.put(&caller, name, source, options).await?;
         Ok(())
     }

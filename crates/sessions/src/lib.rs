@@ -16,6 +16,7 @@
 //! * `usage`, `zygote_memory`: their resource usage; `system_limits`: how many the operating system allows.
 //! * `heap_reuse`: detects the heaps that many runs start from.
 //! * `template_heaps`: starts sessions from templates; `template_pool`: the processes of templates in use.
+//! * `template_layer`: a template's run as a value, which can be built and kept outside a cluster.
 //! * `python_template`: the template that Python runs start from; `python_claims`: which nodes use and build it.
 //! * `stopped_engines`: stops the processes of suspended and retired engines.
 //! * `deletions`: stops the processes of deleted sessions; `erase_cached`: also removes their cached heaps.
@@ -53,6 +54,7 @@ mod stopped_engines;
 mod system_limits;
 pub mod tags;
 mod template_heaps;
+mod template_layer;
 mod template_pool;
 mod transfer;
 mod trim;
@@ -104,6 +106,7 @@ use self::restore::memory_budget::RestoreBudget;
 use self::system_limits::SystemLimits;
 pub use self::template_heaps::{DEFAULT_TEMPLATE, TemplateHeap};
 pub use self::template_heaps::{TemplateRequest, limits_in_template};
+pub use self::template_layer::TemplateLayer;
 use self::template_pool::TemplatePool;
 pub use self::transfer::engine_in;
 pub use self::transfer::reader::{ImportPart, ImportReader};

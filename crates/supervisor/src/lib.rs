@@ -40,6 +40,7 @@ mod timeout_report;
 mod types;
 mod zygote;
 
+pub use engine::base_cache::user_cache_directory;
 pub use engine::file::unpack;
 pub use engine::{Engine, EngineError, EngineMetadata};
 pub use error::{Error, StartError};

@@ -7,10 +7,12 @@ import os
 import re
 import shutil
 import sys
+import tempfile
 import time
 import unittest
 import uuid
 from functools import cache
+from pathlib import Path
 
 from tests.harness.index_fixture import index_fixture
 from tests.harness.python_runtime import CACHE, RuntimeServer, cached_directory
@@ -116,9 +118,24 @@ def prepared_data(packages):
             node.wait_until("the template", lambda: re.search("Python is ready|cannot set up Python", node.log()), interval_secs=0.5)
             assert "Python is ready" in node.log()
             assert node.stop() == 0
+        shutil.rmtree(directory / ".cache")
 
     key = hashlib.sha256(json.dumps(packages).encode()).hexdigest()[:16]
     return cached_directory(f"builds/{_program.parent.name}/{key}", build) / "data"
+
+
+@cache
+def filled_cache():
+    """A value for XDG_CACHE_HOME that holds the template without packages, from a node with secrets and a session. Copy it."""
+    directory = Path(_resources.enter_context(tempfile.TemporaryDirectory()))
+    environment = {"XDG_CACHE_HOME": str(directory)}
+    with PythonNode(packages=["acme-*"], config=services_config(directory), is_prepared=False, environment=environment) as node:
+        node.client.result("earlier = open('earlier', 'w').write('x')", session="s")
+    return directory
+
+
+def cached_templates(directory):
+    return sorted(directory.glob("mcp-v8/python-templates/*.template"))
 
 
 class PythonNode(Node):

@@ -269,4 +269,5 @@ if IS_SOAK:
                 (node.directory / "own.toml").write_text(python_config([], source=cluster.source))
                 node.restart()
                 wait_until("the unused template to be deleted", lambda: template_names(voter) == [original])
-                self.assertEqual(sum(node.log().count("building the Python template") for node in cluster.nodes), 3)
+                logs = "".join(node.log() for node in cluster.nodes)
+                self.assertEqual(logs.count("building the Python template") + logs.count("from the user's cache"), 3)

@@ -14,7 +14,7 @@
 //! * `key`, `marker`: idempotency keys, and the replicated record of a keyed run's side effects.
 //! * `routing_state`, `request_wire`: what accompanies a request between nodes, and their serialized form.
 //! * `cleanup`: warnings about `finally` blocks and disposals that could not run.
-//! * `python`: the limits and preconditions of Python runs.
+//! * `python`: the limits and preconditions of Python runs; `python_build`: the run that builds their template.
 //! * `connections`: TCP connections, and their passage from one execution to the next.
 //! * `erase`: removes the executions of an erased owner, session or task.
 //! * `program`: durable programs; `commands`: shell commands; `fuzzing`: entry points for the fuzz targets.
@@ -51,6 +51,7 @@ mod output;
 mod parse;
 pub mod program;
 mod python;
+mod python_build;
 mod record;
 mod registry;
 mod replay_packs;

@@ -1,7 +1,5 @@
 //! The limits and preconditions of Python runs.
 
-use std::time::Duration;
-
 use common::config::{Bound, PerLimit, RunConfig};
 use common::hint::Hint;
 use common::util::json_text;
@@ -15,8 +13,6 @@ use super::{Error, ExecutionRequest, LimitOverrides};
 const TIMEOUT_MS: u64 = 120_000;
 /// The code that builds the Python template. The console's notebook recognizes this text.
 pub const PYTHON_SETUP_CODE: &str = "await __import__('_mcp_v8').warm_up()";
-/// Independent of `--timeout-secs-max`, which may be shorter than any build.
-const SETUP_TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// The warning for a run that had to load the interpreter, although the node has a template for that.
 pub(super) fn slow_start_warning() -> String {
@@ -55,6 +51,19 @@ pub(super) fn json_for_code(json: &str, is_python: bool) -> String {
 }
 
 impl Limits {
+    /// A template's build gets the node's maximums of time and memory.
+    pub(super) fn python_setup(config: &RunConfig) -> Self {
+        let limits = config.limits;
+        let maximums = LimitOverrides {
+            timeout_ms: Some(limits.timeout_ms.max),
+            heap_mb: Some(limits.heap_mb.max),
+            array_buffer_mb: Some(limits.array_buffer_mb.max),
+            memory_mb: Some(limits.memory_mb.max),
+            ..LimitOverrides::default()
+        };
+        Self::resolve_python(config, &maximums).expect("the maximums are valid limits")
+    }
+
     /// Applies a request's overrides to Python's defaults.
     pub(super) fn resolve_python(
         config: &RunConfig,
@@ -77,28 +86,17 @@ impl Inner {
     pub(super) fn python_limits(&self, request: &ExecutionRequest) -> Result<Limits, Error> {
         // An older member can decode neither the forwarded request nor the task.
         self.require_feature(cluster::state::Feature::Python)?;
-        let mut limits = Limits::resolve_python(&self.config, &request.options.limits)?;
-        if is_template_build(request) {
-            limits.run.timeout = limits.run.timeout.max(SETUP_TIMEOUT);
-        } else if request.code == PYTHON_SETUP_CODE {
-            // A replay repeats the build's recorded limit, which the build itself may have exceeded.
-            limits.run.timeout = Duration::from_millis(self.config.limits.timeout_ms.max);
-        }
+        let limits = if request.code == PYTHON_SETUP_CODE {
+            // A replay of a template's build needs as much as the build had.
+            Limits::python_setup(&self.config)
+        } else {
+            Limits::resolve_python(&self.config, &request.options.limits)?
+        };
         match self.config.python {
             Some(_) => Ok(limits),
             None => Err(PythonError::Off.into()),
         }
     }
-}
-
-/// In an empty heap without files, the set-up code can run nothing that a caller wrote.
-fn is_template_build(request: &ExecutionRequest) -> bool {
-    request.code == PYTHON_SETUP_CODE
-        && request.owner.is_admin()
-        && request.template.as_deref() == Some("")
-        && request.target.is_none()
-        && request.files.is_none()
-        && request.replies_of.is_none()
 }
 
 impl From<PythonError> for Error {

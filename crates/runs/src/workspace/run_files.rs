@@ -20,7 +20,7 @@ use worker_protocol::{BlockingCall, Operation, Packing, RunFileSettings, Topic};
 use super::staged::StagedPacks;
 use super::{
     Change, Conditions, Failure, FileContents, FileInputs, FilePath, FileQuery, PackSpool, Packer,
-    RunPackages, SpooledPack, Workspaces, mounts,
+    PythonSource, RunPackages, SpooledPack, Workspaces, mounts,
 };
 use supervisor::BlockingResult;
 
@@ -194,6 +194,15 @@ impl Workspace {
         terms
     }
 
+    /// The file settings of a run that builds a Python template, which is kept even without a cluster.
+    pub(crate) fn build_settings(&self) -> RunFileSettings {
+        RunFileSettings {
+            workspace_mb: self.all.0.workspace_mb,
+            packing: Packing::AtTheEnd.into(),
+            ..RunFileSettings::default()
+        }
+    }
+
     /// Packs the request's files and returns its changes as JSON for the worker, or `None` if there are none.
     fn prepare_changes(&self, file_request: &RunFileRequest) -> Option<String> {
         locked(&self.inputs).0 = file_request.uploaded.clone();
@@ -264,7 +273,10 @@ impl Workspace {
                 installed.await.map(|reply| (reply, Bytes::new()))
             }
             Topic::Python => {
-                let reply = self.python(&question.request, call_context.is_none()).await;
+                let source = self.all.0.python.get().map(Box::as_ref);
+                let reply = self
+                    .python(&question.request, source, call_context.is_none())
+                    .await;
                 reply.map(|reply| (reply, Bytes::new()))
             }
             Topic::Prepared => Ok((json!({}), self.packages.prepared(question.request, self))),
@@ -290,7 +302,12 @@ impl Workspace {
     }
 
     /// Answers a request for the Python interpreter or its wheels. A repeated or replayed request gets the first answer.
-    async fn python(&self, request: &str, is_replayed: bool) -> Result<Value, Failure> {
+    pub(crate) async fn python(
+        &self,
+        request: &str,
+        source: Option<&dyn PythonSource>,
+        is_replayed: bool,
+    ) -> Result<Value, Failure> {
         let key = format!("python {request}");
         if let Some(reply) = self.recorded_response(&key) {
             return Ok(reply);
@@ -305,7 +322,7 @@ impl Workspace {
                 "this run has loaded too many Python packages; import the others in a later run",
             ));
         }
-        let answered = match self.all.0.python.get() {
+        let answered = match source {
             Some(source) => source.answer(request, self).await,
             None => Err(Failure::io(
                 "Python is disabled on this node; start it with --python",
@@ -461,7 +478,14 @@ impl Workspace {
         })
     }
 
-    async fn unstored_pack(self: &Arc<Self>, id: BlobId) -> Result<Pack, Failure> {
+    /// The packs that the run has written or received, and that may not be stored as blobs yet.
+    pub(crate) fn unstored_ids(&self) -> BTreeSet<BlobId> {
+        let mut unstored: BTreeSet<_> = locked(&self.staged).ids().collect();
+        unstored.extend(locked(&self.inputs).1.keys());
+        unstored
+    }
+
+    pub(crate) async fn unstored_pack(self: &Arc<Self>, id: BlobId) -> Result<Pack, Failure> {
         let supplied = locked(&self.inputs).1.get(&id).cloned();
         if let Some(pack) = supplied {
             return Ok(pack.load().await?);
@@ -491,8 +515,7 @@ impl Workspace {
             let reason = failure.message.as_str().into();
             return Err(sessions::Error::Unavailable { reason });
         }
-        let mut unstored: BTreeSet<_> = locked(&self.staged).ids().collect();
-        unstored.extend(locked(&self.inputs).1.keys());
+        let unstored = self.unstored_ids();
         let named = locked(&self.inputs)
             .0
             .packs

@@ -358,7 +358,7 @@ impl Inner {
 }
 
 /// Returns the name that the API uses for a language.
-fn language_name(language: Language) -> &'static str {
+pub(crate) fn language_name(language: Language) -> &'static str {
     match language {
         Language::Auto => "auto",
         Language::JavaScript => "javascript",

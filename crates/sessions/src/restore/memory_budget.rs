@@ -25,6 +25,9 @@ pub struct HeapSizeLimit {
 }
 
 impl HeapSizeLimit {
+    /// For a heap that this machine has built.
+    pub const UNLIMITED: Self = Self { mb: u64::MAX };
+
     /// Checks that a heap of `bytes` fits.
     ///
     /// # Errors

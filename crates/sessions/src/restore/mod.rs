@@ -31,8 +31,8 @@ use process_image::fold::{DeltaFolder, FoldError, FoldedState, StateRestorer};
 use storage::BlobId;
 use stored_data::history_packs::StoredDelta;
 use stored_data::internal_error::{BrokenInvariant, RecordKey};
-use supervisor::Engine;
-use supervisor::session::{HeapFile, Origin, Session, SessionError};
+use supervisor::session::{HeapFile, Origin, Session, SessionError, StateLimits};
+use supervisor::{Engine, Workers};
 
 use self::memory_budget::HeapSizeLimit;
 use super::warm::{Chain, WarmProcess};
@@ -310,6 +310,34 @@ impl Inner {
             false => unavailable(&error),
         })
     }
+}
+
+/// Opens a process from the encoded deltas of consecutive heaps, without a node.
+pub(super) async fn open_deltas(
+    workers: &Workers,
+    deltas: Vec<(HeapId, bytes::Bytes)>,
+    limits: StateLimits,
+) -> Result<Session, Error> {
+    let heap = deltas.last().map(|(heap, _)| *heap);
+    let engine = Arc::clone(workers.engine());
+    let restore = move || {
+        let link = |(heap, encoded)| Link::encoded(heap, encoded);
+        let links: Vec<_> = deltas.into_iter().map(link).collect();
+        restore_to_file(
+            &engine,
+            &links,
+            HeapSizeLimit::UNLIMITED,
+            &std::env::temp_dir(),
+        )
+    };
+    let origin = if heap.is_some() {
+        let folded = spawn_blocking(restore).await;
+        Origin::Folded(HeapFile::new(folded.map_err(|error| unavailable(&error))??))
+    } else {
+        Origin::Base
+    };
+    let opened = Session::open(workers, origin, limits).await;
+    opened.map_err(|error| open_error(heap, &error))
 }
 
 /// Returns the memory that the deltas need in the worst case, where no two of them change the same page.

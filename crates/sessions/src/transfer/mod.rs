@@ -195,19 +195,9 @@ impl Sessions {
                 match part {
                     ImportPart::Engine(id, engine) => self.import_engine(id, *engine).await?,
                     ImportPart::Pack(id, pack) => {
-                        if stored_data::blobs::Pack::is_compressed(&pack)
-                            && let Some(node) =
-                                inner.cluster.state().member_below(Feature::CompressedPacks)
-                        {
-                            return Err(cluster::node::ProposeError::OlderMember { node }.into());
-                        }
                         budget.admit(id, pack.len()).await?;
                         references.add(id);
-                        let deadline = Instant::now() + PACK_TIMEOUT;
-                        let put = inner
-                            .blobs
-                            .put_hashed_for(&caller.owner, id, pack, deadline);
-                        put.await.map_err(Error::not_durable)?;
+                        self.import_pack(caller, id, pack).await?;
                     }
                     ImportPart::Commit(commit) => {
                         if commit.parent.is_none() {
@@ -249,7 +239,28 @@ impl Sessions {
         self.create_at(caller, &name, begins, deadline).await
     }
 
-    async fn require_open_engine(&self, id: EngineId) -> Result<(), Error> {
+    #[boxed]
+    pub(super) async fn import_pack(
+        &self,
+        caller: &Caller,
+        id: BlobId,
+        pack: Bytes,
+    ) -> Result<(), Error> {
+        let inner = &self.inner;
+        if stored_data::blobs::Pack::is_compressed(&pack)
+            && let Some(node) = inner.cluster.state().member_below(Feature::CompressedPacks)
+        {
+            return Err(cluster::node::ProposeError::OlderMember { node }.into());
+        }
+        let deadline = Instant::now() + PACK_TIMEOUT;
+        let put = inner
+            .blobs
+            .put_hashed_for(&caller.owner, id, pack, deadline);
+        put.await.map_err(Error::not_durable)?;
+        Ok(())
+    }
+
+    pub(super) async fn require_open_engine(&self, id: EngineId) -> Result<(), Error> {
         let takes = self.inner.engines.require_accepts_sessions(id).await;
         takes.map_err(|error| Error::engine(id, error))
     }
@@ -277,7 +288,7 @@ impl Sessions {
         imported.map_err(|error| Error::engine(id, error))
     }
 
-    async fn import_commit(
+    pub(super) async fn import_commit(
         &self,
         caller: &Caller,
         imported: ImportedCommit,

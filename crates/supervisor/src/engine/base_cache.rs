@@ -33,7 +33,7 @@ pub struct CapturedBase {
 
 /// Returns the cached base image of a worker, or else captures one. Blocks.
 pub fn load_or_capture(program: &Program, sha256: [u8; 32]) -> Result<CapturedBase, EngineError> {
-    let path = directory().map(|it| it.join(hex::encode(&sha256)));
+    let path = user_cache_directory("base-images").map(|it| it.join(hex::encode(&sha256)));
     if let Some(cached) = path.as_ref().and_then(|path| read(path, sha256)) {
         return Ok(cached);
     }
@@ -71,15 +71,15 @@ fn capture(program: &Program, sha256: [u8; 32]) -> Result<CapturedBase, EngineEr
     })
 }
 
-/// Creates the cache directory. An image is native code, so a directory that others can write to is not used.
-fn directory() -> Option<PathBuf> {
+/// Creates a directory in the user's cache. An image is native code, so a directory that others can write to is not used.
+pub fn user_cache_directory(name: &str) -> Option<PathBuf> {
     let absolute = |name| {
         env::var_os(name)
             .map(PathBuf::from)
             .filter(|it| it.is_absolute())
     };
     let caches = absolute("XDG_CACHE_HOME").or_else(|| Some(absolute("HOME")?.join(".cache")))?;
-    let directory = caches.join("mcp-v8/base-images");
+    let directory = caches.join("mcp-v8").join(name);
     DirBuilder::new()
         .recursive(true)
         .mode(0o700)

@@ -1,6 +1,6 @@
 //! An engine: a worker executable together with its base image.
 
-mod base_cache;
+pub(crate) mod base_cache;
 pub(super) mod cpu_patch;
 mod embedded;
 pub(super) mod file;

@@ -96,6 +96,21 @@ impl CacheEntry {
         self.directory.join(format!("{}.{extension}", self.key))
     }
 
+    pub async fn exists(&self) -> bool {
+        let path = self.path(EXTENSION);
+        spawn_blocking(move || path.exists()).await.unwrap_or(false)
+    }
+
+    /// Whether a layer of the usual size could be written.
+    pub async fn is_writable(&self) -> bool {
+        let directory = self.directory.clone();
+        let probe = move || {
+            require_space(&directory, TOTAL_BYTES_MAX / 4)
+                .and_then(|()| tempfile::tempfile_in(directory))
+        };
+        matches!(spawn_blocking(probe).await, Ok(Ok(_)))
+    }
+
     /// Reads and verifies the layer. A file that fails is deleted.
     pub async fn read(&self) -> Option<TemplateLayer> {
         let path = self.path(EXTENSION);

@@ -3,7 +3,7 @@
 //! Code belongs here if it provides the interpreter or runs inside it. A Python run itself takes the same path through
 //! `runs` as any other.
 //!
-//! * `setup`: the background task; `template`: the stored templates.
+//! * `setup`: the background task; `local`: its form without sessions; `template`: the stored templates.
 //! * `builder`: obtains a template's layers; `cache`: keeps them in the user's cache directory.
 //! * `resolver`, `demands`: choose the wheels; `sources`, `runtime`: download and verify; `lock_file`, `index`: formats.
 //! * `distribution`: the stored result; `supply`: assembles and extends it; `provider`: answers a worker's requests.
@@ -18,6 +18,7 @@ mod distribution;
 mod error;
 mod glue_files;
 mod index;
+mod local;
 mod lock_file;
 mod provider;
 mod resolver;

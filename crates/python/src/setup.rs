@@ -29,8 +29,8 @@ use super::sources::Sources;
 use super::supply::Supply;
 use super::template::{TemplateStore, template_name};
 
-const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
+pub const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
+pub const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
 const QUIET_RETRY_DELAY_MAX: Duration = Duration::from_secs(4);
 const QUEUE_POLL_PERIOD: Duration = Duration::from_millis(250);
 /// How long a node waits for other builders before it builds anyway.
@@ -40,10 +40,10 @@ const CLEANUP_PERIOD: Duration = Duration::from_secs(60);
 /// Sets up Python for the runs of one process.
 pub struct PythonSetup {
     /// The requirements that the template is built from.
-    packages: Vec<String>,
-    sources: Arc<Sources>,
-    provider: Provider,
-    builder: Builder,
+    pub(crate) packages: Vec<String>,
+    pub(crate) sources: Arc<Sources>,
+    pub(crate) provider: Provider,
+    pub(crate) builder: Builder,
 }
 
 impl PythonSetup {
@@ -89,27 +89,6 @@ impl PythonSetup {
                 tracing::debug!(%error, "cannot withdraw the claim to a Python template");
                 sleep(QUIET_RETRY_DELAY_MAX).await;
             }
-        }))
-    }
-
-    /// Obtains the distribution for a process without a node, in one attempt.
-    ///
-    /// # Errors
-    /// A file is unavailable or fails its check, or the packages cannot be resolved.
-    pub async fn start_standalone(self) -> Result<(), Error> {
-        self.publish(Vec::new()).await.map(drop)
-    }
-
-    /// Obtains the distribution for a node without sessions, and keeps it in memory. Dropping the handle stops the task.
-    pub fn start_stateless(self) -> AbortOnDropHandle<()> {
-        AbortOnDropHandle::new(erased::spawn(async move {
-            let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
-            while let Err(error) = self.publish(Vec::new()).await {
-                self.back_off(error, &mut backoff).await;
-            }
-            tracing::warn!(
-                "Python is ready, but a --stateless node has no template, so every run loads the interpreter"
-            );
         }))
     }
 
@@ -244,12 +223,12 @@ impl PythonSetup {
         CacheEntry::discard_if_damaged(entry.as_ref(), written).await
     }
 
-    async fn publish(&self, templates: Vec<Distribution>) -> Result<Arc<Supply>, Error> {
+    pub(crate) async fn publish(&self, templates: Vec<Distribution>) -> Result<Arc<Supply>, Error> {
         let supply = Supply::assemble(&self.sources, templates).await?;
         Ok(self.provider.publish(supply))
     }
 
-    async fn back_off(&self, error: Error, backoff: &mut Backoff) {
+    pub(crate) async fn back_off(&self, error: Error, backoff: &mut Backoff) {
         let delay = backoff.next_delay();
         tracing::warn!(%error, retry_secs = delay.as_secs_f64().ceil() as u64, "cannot set up Python");
         self.provider.fail(error.to_string().into());

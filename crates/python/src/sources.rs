@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Read as _};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use base::erased::{boxed, spawn_blocking};
@@ -11,13 +11,13 @@ use common::caller::Owner;
 use common::config::PythonConfig;
 use common::util::hex;
 use runs::packages::{Cache, DownloadError, Downloader, PackageFiles, SharedId, SharedPackages};
-use runs::workspace::PackSpool;
+use runs::workspace::{PackSpool, SpooledPack};
 use sha2::{Digest as _, Sha256};
 use storage::BlobId;
 use stored_data::blobs::{Blobs, Pack, PackEncoding};
 use url::Url;
 
-use super::distribution::{Archive, Wheel};
+use super::distribution::{Archive, UnstoredPacks, Wheel};
 use super::error::Error;
 use super::index::{Platform, WheelLink, WheelMetadata, usable_wheels};
 
@@ -34,6 +34,8 @@ pub struct Sources {
     wheels: Cache<WheelFile, Error>,
     /// Unset in a process without sessions.
     storage: OnceLock<(Blobs, SharedPackages)>,
+    /// The packs of the templates of a process without sessions.
+    local_packs: Mutex<UnstoredPacks>,
 }
 
 /// A wheel that could be downloaded.
@@ -70,6 +72,7 @@ impl Sources {
             pages: Cache::new(cache_bytes_max / 16),
             wheels: Cache::new(cache_bytes_max / 2),
             storage: OnceLock::new(),
+            local_packs: Mutex::default(),
         }
     }
 
@@ -190,9 +193,45 @@ impl Sources {
         }
     }
 
+    /// Keeps the packs of a template that is not stored in a cluster.
+    pub async fn retain_packs(&self, packs: &[Pack]) -> Result<Vec<SpooledPack>, Error> {
+        let packs = packs.to_vec();
+        let spool = self.spool.clone();
+        let put = move || {
+            packs
+                .iter()
+                .map(|pack| spool.put(pack))
+                .collect::<io::Result<Vec<_>>>()
+        };
+        let spooled = spawn_blocking(put)
+            .await?
+            .map_err(|error| DownloadError::Disk {
+                package: "pyodide".to_owned(),
+                kind: error.kind(),
+            })?;
+        self.local_packs()
+            .extend(spooled.iter().map(|pack| (pack.id, pack.clone())));
+        Ok(spooled)
+    }
+
+    fn local_packs(&self) -> MutexGuard<'_, UnstoredPacks> {
+        self.local_packs
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Reads a template's archive. Returns `None` on any failure, because the configured source is the fallback.
     pub async fn stored_files(&self, archive: &Archive) -> Option<PackageFiles> {
-        let (blobs, _) = self.storage.get()?;
+        let Some((blobs, _)) = self.storage.get() else {
+            let local = self.local_packs();
+            let packs = archive.packs.iter().map(|(id, _)| local.get(id).cloned());
+            let packs = packs.collect::<Option<_>>()?;
+            return Some(PackageFiles::new(
+                packs,
+                archive.index_end,
+                archive.code_end,
+            ));
+        };
         let ids = archive.packs.iter().map(|(id, _)| *id).collect();
         PackageFiles::load(blobs, &self.spool, ids, archive.index_end, archive.code_end).await
     }

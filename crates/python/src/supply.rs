@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use base::erased::{boxed, spawn_blocking};
 use common::caller::Caller;
 use common::config::{PYODIDE_VERSION, PythonRequirement, python_package_name};
-use runs::workspace::Workspace;
+use runs::workspace::{SpooledPack, Workspace};
 use serde::Deserialize;
 use tokio::sync::OnceCell;
 
@@ -43,6 +43,14 @@ impl Supply {
             distribution,
             unstored: UnstoredPacks::new(),
             lock: OnceCell::new(),
+        }
+    }
+
+    /// For a template whose packs are not stored as blobs.
+    pub fn of_local_template(distribution: Distribution, packs: &[SpooledPack]) -> Self {
+        Self {
+            unstored: packs.iter().map(|pack| (pack.id, pack.clone())).collect(),
+            ..Self::of_template(distribution)
         }
     }
 

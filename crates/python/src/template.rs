@@ -47,6 +47,12 @@ pub fn template_name(engine: EngineId, packages: &[String]) -> String {
     )
 }
 
+/// Returns the distribution that a run loaded.
+pub fn distribution_in(reply: &StoredReply) -> Option<Distribution> {
+    let notes = &reply.inputs.files.as_ref()?.notes;
+    Distribution::deserialize(notes.get(DISTRIBUTION_KEY)?).ok()
+}
+
 impl TemplateStore {
     pub fn record(&self, name: &str) -> Option<TemplateRecord> {
         self.cluster.state().templates().owned("", name).cloned()
@@ -76,9 +82,7 @@ impl TemplateStore {
         let Some(heap) = HeapId::from_bytes(&record.heap_id) else {
             return Ok(None);
         };
-        let inputs = self.reply(heap).await?.inputs.files;
-        Ok(inputs
-            .and_then(|inputs| Distribution::deserialize(inputs.notes.get(DISTRIBUTION_KEY)?).ok()))
+        Ok(distribution_in(&self.reply(heap).await?))
     }
 
     /// Returns the readable distributions of all templates, newest first, and then that of a deleted one.

@@ -99,7 +99,7 @@ pub use self::identity::{CreationKey, check_id, generate_name};
 pub use self::lock::{EarlierRun, RunOutcome, Scope, SessionLock, StatefulRun};
 use self::metrics::SessionMetrics;
 pub use self::python_template::{
-    PYTHON_TEMPLATE, PYTHON_TEMPLATE_PREFIX, PythonError, PythonTemplate,
+    PYTHON_BUILD_WAIT_MAX, PYTHON_TEMPLATE, PYTHON_TEMPLATE_PREFIX, PythonError, PythonTemplate,
 };
 use self::restore::heap_cache::HeapCache;
 use self::restore::memory_budget::RestoreBudget;

@@ -17,7 +17,7 @@ pub const PYTHON_TEMPLATE: &str = "python";
 pub const PYTHON_TEMPLATE_PREFIX: &str = "python-";
 
 /// How long a request waits for the template.
-const BUILD_WAIT_MAX: Duration = Duration::from_secs(600);
+pub const PYTHON_BUILD_WAIT_MAX: Duration = Duration::from_secs(600);
 
 /// The state of this node's Python template.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,7 +124,7 @@ impl Sessions {
     pub async fn await_python_template(&self) -> Result<(), Error> {
         let mut progress = self.inner.python_template.subscribe();
         let mut records = self.inner.cluster.state().watch_templates();
-        let deadline = tokio::time::Instant::now() + BUILD_WAIT_MAX;
+        let deadline = tokio::time::Instant::now() + PYTHON_BUILD_WAIT_MAX;
         while self.is_building_python() {
             tokio::select! {
                 Ok(()) = progress.changed() => {}

@@ -78,7 +78,7 @@ class Sources(SetupTest):
         with self.empty_node([]) as node:
             self.assert_unavailable(node, "is not the published one")
 
-    def test_a_stateless_node_loads_the_interpreter_but_allows_no_npm_package(self):
+    def test_a_stateless_node_builds_the_template_but_allows_no_npm_package(self):
         with self.empty_node([], "--stateless") as node:
             self.assertEqual(node.client.result(TOKYO_OFFSET), "+0900")
             self.assertIn("--allow-packages", str(node.client.error("await import('pyodide')", language="javascript")))

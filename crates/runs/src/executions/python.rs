@@ -124,13 +124,12 @@ impl Executions {
 
     /// Whether the request has to wait for the template, or for the download that precedes it.
     async fn needs_python_build(&self, request: &ExecutionRequest) -> Result<bool, Error> {
-        let Some(sessions) = self
-            .sessions
-            .as_ref()
-            .filter(|sessions| sessions.is_building_python())
-        else {
-            return Ok(false);
+        let Some(sessions) = &self.sessions else {
+            return Ok(request.target.is_none() && self.runs.is_building_local_template());
         };
+        if !sessions.is_building_python() {
+            return Ok(false);
+        }
         let is_resumed = request
             .program
             .as_ref()
@@ -141,7 +140,7 @@ impl Executions {
         let Some(target) = &request.target else {
             return Ok(true);
         };
-        // The build's own runs continue from heaps that this node may not have applied yet.
+        // This node may not have applied the target's last commit yet.
         sessions.refresh().await?;
         Ok(!sessions.has_interpreter(target).await?)
     }
@@ -150,14 +149,19 @@ impl Executions {
     async fn await_python_build(&self, request: &ExecutionRequest) -> Result<(), Error> {
         self.runs.check(request)?;
         let _request_bytes = self.runs.hold_request(request)?;
-        let sessions = self.sessions()?;
+        let built = async {
+            match &self.sessions {
+                Some(sessions) => sessions.await_python_template().await,
+                None => self.runs.await_local_template().await,
+            }
+        };
         let draining = async {
             while !self.runs.stats().draining {
                 tokio::time::sleep(DRAIN_POLL_PERIOD).await;
             }
         };
         tokio::select! {
-            built = sessions.await_python_template() => Ok(built?),
+            built = built => Ok(built?),
             () = draining => Err(Error::Draining),
         }
     }

@@ -32,7 +32,8 @@ pub struct PackageFiles {
 }
 
 impl PackageFiles {
-    fn new(packs: Vec<SpooledPack>, index_end: usize, code_end: usize) -> Self {
+    /// Describes files that are already packed.
+    pub fn new(packs: Vec<SpooledPack>, index_end: usize, code_end: usize) -> Self {
         Self {
             bytes: packs.iter().map(|pack| pack.contents_bytes as u64).sum(),
             packs,

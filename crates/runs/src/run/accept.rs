@@ -255,6 +255,7 @@ impl Runs {
             status = field::Empty,
         );
         let inputs = RunInputs::of(&request);
+        let local_template = self.local_template(&request);
         let run = RunRequest {
             code: request.code,
             language: request.language,
@@ -270,9 +271,10 @@ impl Runs {
             files: None,
         };
         match first_wait {
-            FirstWait::Slot(admitted) => {
-                Box::pin(run_stateless(guard, admitted, template, run, limits).instrument(span))
-            }
+            FirstWait::Slot(admitted) => Box::pin(
+                run_stateless(guard, admitted, template, local_template, run, limits)
+                    .instrument(span),
+            ),
             FirstWait::SessionLock(lock, expected) => {
                 let run = StatefulRun {
                     request: run,

@@ -18,7 +18,7 @@ use super::context::CallMode;
 use super::limits::Limits;
 use super::record::{ExecutionEnd, ExecutionRecord};
 use super::runs::Inner;
-use super::{Error, StoredReply, TemplateStart, outcome, script_hints, svg};
+use super::{Error, LocalTemplate, StoredReply, TemplateStart, outcome, script_hints, svg};
 use crate::workspace::Workspace;
 use supervisor::{FinishedRun, Outcome, RunHost as _, RunRequest};
 
@@ -182,6 +182,7 @@ pub(super) async fn run_stateless(
     guard: FinishGuard,
     admitted: Admitted,
     template: Option<TemplateStart>,
+    local_template: Option<Arc<LocalTemplate>>,
     mut request: RunRequest,
     limits: Limits,
 ) {
@@ -201,7 +202,10 @@ pub(super) async fn run_stateless(
             .start_heap
             .get_or_init(|| start.template.heap);
     }
-    let run = run_in_fork(inner, record, template, request);
+    if let Some(local) = &local_template {
+        local.supply_packs(&guard.workspace);
+    }
+    let run = run_in_fork(inner, record, template, local_template, request);
     let ended = run.instrument(tracing::debug_span!("run")).await;
     record.slot_holder.leave();
     match ended {
@@ -224,14 +228,18 @@ async fn run_in_fork(
     inner: &Inner,
     record: &ExecutionRecord,
     template: Option<TemplateStart>,
+    local_template: Option<Arc<LocalTemplate>>,
     request: RunRequest,
 ) -> Result<FinishedRun, Error> {
     let template_engine = template.as_ref().map(|start| start.template.engine);
     let cancel = record.cancel.child_token();
     let run = pin!(async {
-        match template {
-            Some(template) => Box::pin(template.run(&inner.config, request, record, &cancel)).await,
-            None => Ok(inner.workers.run(request, record, cancel.clone()).await?),
+        match (template, local_template) {
+            (Some(template), _) => {
+                Box::pin(template.run(&inner.config, request, record, &cancel)).await
+            }
+            (None, Some(local)) => Box::pin(local.run(request, record, cancel.clone())).await,
+            (None, None) => Ok(inner.workers.run(request, record, cancel.clone()).await?),
         }
     });
     let Some(cluster) = &inner.cluster else {

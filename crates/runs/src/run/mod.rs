@@ -15,6 +15,7 @@
 //! * `routing_state`, `request_wire`: what accompanies a request between nodes, and their serialized form.
 //! * `cleanup`: warnings about `finally` blocks and disposals that could not run.
 //! * `python`: the limits and preconditions of Python runs; `python_build`: the run that builds their template.
+//! * `local_template`: the Python template of a process without sessions.
 //! * `connections`: TCP connections, and their passage from one execution to the next.
 //! * `erase`: removes the executions of an erased owner, session or task.
 //! * `program`: durable programs; `commands`: shell commands; `fuzzing`: entry points for the fuzz targets.
@@ -45,6 +46,7 @@ mod handover;
 mod id;
 mod key;
 mod limits;
+mod local_template;
 mod marker;
 mod outcome;
 mod output;
@@ -84,6 +86,7 @@ pub use id::{ExecutionId, MalformedId};
 pub use key::is_idempotency_key;
 pub(crate) use key::{Key, request_digest};
 pub use limits::default_limits;
+pub use local_template::{LocalTemplate, LocalTemplates};
 pub(crate) use marker::Marker;
 pub use outcome::is_permanent_error;
 pub use outcome::with_commit_hint;

@@ -14,7 +14,7 @@ use egress::Egress;
 use futures::Stream;
 use stored_data::quotas::Quotas;
 use supervisor::{RunLimits, Workers};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tracing::Span;
 
@@ -23,6 +23,7 @@ use super::connections::ConnectionKeeper;
 use super::features::FeatureProviders;
 use super::handover::Redirects;
 use super::limits::Limits;
+use super::local_template::LocalTemplates;
 use super::output::Cursor;
 use super::record::{ExecutionEnd, ExecutionRecord};
 use super::registry::Registry;
@@ -50,6 +51,8 @@ pub(super) struct Inner {
     pub(super) feature_providers: FeatureProviders,
     /// Set if the node runs shell commands.
     pub(super) commands: OnceLock<Arc<Commands>>,
+    /// Empty on a node with sessions.
+    pub(super) local_templates: watch::Sender<LocalTemplates>,
     /// Unset when running standalone.
     grants: OnceLock<ClientGrants>,
     /// `None` when running standalone, without a node.
@@ -117,6 +120,7 @@ impl Runs {
             workers,
             config,
             commands: OnceLock::new(),
+            local_templates: watch::Sender::default(),
             grants: OnceLock::new(),
             node: OnceLock::new(),
             incarnation,

@@ -122,14 +122,11 @@ async fn local(
     let mcp_servers = McpServers::new(&config, &egress)?;
     let packages = Packages::new(&config, &egress, None);
     let runs = Runs::standalone(workers.clone(), egress.clone(), packages, config.run);
-    if source.language == LanguageArg::Python
-        && let Some(setup) = PythonSetup::new(&runs, &config.net, &egress, config.state)
-    {
-        setup
-            .start_standalone()
-            .await
-            .context("cannot set up Python")?;
-    }
+    let python = if source.language == LanguageArg::Python {
+        PythonSetup::new(&runs, &config.net, &egress, config.state)
+    } else {
+        None
+    };
     let _checkouts = match config.commands {
         Some(commands) => {
             let directory =
@@ -154,6 +151,10 @@ async fn local(
         files: (!files.inline.is_empty()).then(|| Arc::new(files)),
         ..ExecutionRequest::new(&Caller::anonymous_admin())
     };
+    if let Some(python) = python {
+        let started = python.start_standalone(&request);
+        started.await.context("cannot set up Python")?;
+    }
     // `ctrl_c()` would install the handler only when it is polled, which can be after the first output.
     let mut interrupts = signal(SignalKind::interrupt())?;
     let taken = runs.run(request, None, Some(Duration::ZERO)).await?;

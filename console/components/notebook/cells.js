@@ -17,8 +17,8 @@ import { editForm } from "./composer.js";
 const RUNS_PER_PAGE = 20;
 /** `mcp-v8 repl` appends this to each input. */
 const REPL_DIRECTIVE = /\n\/\/# mcp-v8:repl$/;
-/** The code of the Python template, which is the first run of its sessions. */
-const PYTHON_SETUP = "await __import__('_mcp_v8').warm_up()";
+/** The runs of the Python templates, with which their sessions begin. */
+const PYTHON_SETUP = ["await __import__('_mcp_v8').warm_up()", "__import__('_mcp_v8').preload()"];
 /** @type {Record<string, string>} */
 const FILE_VERBS = { write: "Uploaded", remove: "Deleted", "unpack into": "Unpacked an archive into" };
 
@@ -124,7 +124,7 @@ export function cellList(session) {
   function entry(commit) {
     const label = `Show the state after run ${commit.number}`;
     const number = h("button", { type: "button", class: "run-number", "aria-label": label, title: label, onclick: () => session.select(commit.number) }, commit.number);
-    const setupRow = commit.code === PYTHON_SETUP && h("div", "file-change", icon("code"), h("span", "grow name", "Loaded Python and its packages"));
+    const setupRow = PYTHON_SETUP.includes(commit.code) && h("div", "file-change", icon("code"), h("span", "grow name", "Loaded Python and its packages"));
     return h("li", { "data-run": commit.number }, number, setupRow || (isFileChange(commit) ? fileChangeRow(commit) : codeCell(session, commit, changesOf(commit))));
   }
 

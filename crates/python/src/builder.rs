@@ -7,8 +7,8 @@ use std::time::Duration;
 use base::erased::boxed;
 use common::config::StateConfig;
 use futures::future::BoxFuture;
-use runs::run::{PYTHON_SETUP_CODE, Runs, StoredReply};
-use sessions::TemplateLayer;
+use runs::run::{PYTHON_PRELOAD_CODE, PYTHON_SETUP_CODE, Runs, StoredReply};
+use sessions::{HeapId, TemplateLayer};
 use storage::BlobId;
 use supervisor::Workers;
 use supervisor::session::StateLimits;
@@ -17,6 +17,7 @@ use super::cache::CacheEntry;
 use super::error::SetupError as Error;
 use super::provider::Provider;
 use super::runtime;
+use super::second_template::preloaded_packages;
 use super::sources::Sources;
 use super::supply::Supply;
 use super::template::template_name;
@@ -62,6 +63,13 @@ impl Builder {
         self.entry(&inputs).await
     }
 
+    /// Returns the cache entry of the second layer on top of `first`.
+    pub async fn second_entry(&self, first: HeapId) -> Option<CacheEntry> {
+        let packages = preloaded_packages(&self.sources.config);
+        self.entry(&format!("{first} {PYTHON_PRELOAD_CODE} {packages:?}"))
+            .await
+    }
+
     async fn entry(&self, inputs: &str) -> Option<CacheEntry> {
         let config = &self.sources.config;
         let urls =
@@ -85,9 +93,30 @@ impl Builder {
         let supply = supply.await?;
         let lifetime = supply.has_index_wheels().then_some(INDEX_WHEELS_LIFETIME);
         tracing::info!("building the Python template");
-        let layer = self.build(workers, None, PYTHON_SETUP_CODE, supply).await?;
+        let layer = self.build(workers, None, supply).await?;
         if let Some(entry) = entry {
             entry.write(&layer, lifetime).await;
+        }
+        Ok(layer)
+    }
+
+    /// Builds the second layer on top of the one that `first` yields, unless `entry` has it.
+    #[boxed]
+    pub async fn second_layer(
+        &self,
+        workers: &Workers,
+        entry: Option<&CacheEntry>,
+        first: BoxFuture<'_, Result<TemplateLayer, sessions::Error>>,
+        supply: Arc<Supply>,
+    ) -> Result<TemplateLayer, Error> {
+        let _lock = match Lookup::of(entry).await {
+            Lookup::Hit(layer) => return Ok(*layer),
+            Lookup::Miss(lock) => lock,
+        };
+        tracing::info!("building the second Python template, with SciPy");
+        let layer = self.build(workers, Some(&first.await?), supply).await?;
+        if let Some(entry) = entry {
+            entry.write(&layer, None).await;
         }
         Ok(layer)
     }
@@ -96,10 +125,16 @@ impl Builder {
         &self,
         workers: &Workers,
         parent: Option<&TemplateLayer>,
-        code: &str,
         supply: Arc<Supply>,
     ) -> Result<TemplateLayer, Error> {
-        let source = Provider::for_build(Arc::clone(&self.sources), supply);
+        let (code, packages) = match parent {
+            None => (PYTHON_SETUP_CODE, Vec::new()),
+            Some(_) => (
+                PYTHON_PRELOAD_CODE,
+                preloaded_packages(&self.sources.config),
+            ),
+        };
+        let source = Provider::for_build(Arc::clone(&self.sources), supply, packages);
         let built = self
             .runs
             .build_python_layer(workers, self.state_limits, parent, code, &source);

@@ -59,6 +59,7 @@ const FILES: &[(&str, &str)] = embed![
     "_mcp_v8/pdf_encryption.py",
     "_mcp_v8/pip.py",
     "_mcp_v8/pools.py",
+    "_mcp_v8/preloaded.py",
     "_mcp_v8/process_state.py",
     "_mcp_v8/randomness.py",
     "_mcp_v8/run_magic.py",
@@ -111,6 +112,7 @@ const FILES: &[(&str, &str)] = embed![
     "recursion.js",
     "scheduler.js",
     "strftime.js",
+    "symbols.js",
     "time_zones.js",
     "transactions.js",
 ];

@@ -4,6 +4,7 @@
 //! `runs` as any other.
 //!
 //! * `setup`: the background task; `local`: its form without sessions; `template`: the stored templates.
+//! * `second_template`: when the template with SciPy is built or loaded.
 //! * `builder`: obtains a template's layers; `cache`: keeps them in the user's cache directory.
 //! * `resolver`, `demands`: choose the wheels; `sources`, `runtime`: download and verify; `lock_file`, `index`: formats.
 //! * `distribution`: the stored result; `supply`: assembles and extends it; `provider`: answers a worker's requests.
@@ -23,6 +24,7 @@ mod lock_file;
 mod provider;
 mod resolver;
 mod runtime;
+mod second_template;
 mod setup;
 mod sources;
 mod supply;

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use base::erased::{self, boxed};
 use common::util::backoff::Backoff;
-use runs::run::StoredReply;
+use runs::run::{ExecutionRequest, StoredReply};
 use sessions::TemplateLayer;
 use supervisor::kernel;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::cache::CacheEntry;
 use super::error::SetupError as Error;
+use super::second_template::SecondTemplate;
 use super::setup::{PythonSetup, RETRY_DELAY_MAX, RETRY_DELAY_MIN};
 use super::supply::Supply;
 use super::template::distribution_in;
@@ -24,14 +25,25 @@ impl PythonSetup {
     /// # Errors
     /// A file is unavailable or fails its check, or the packages cannot be resolved.
     #[boxed]
-    pub async fn start_standalone(self) -> Result<(), Error> {
+    pub async fn start_standalone(self, request: &ExecutionRequest) -> Result<(), Error> {
         let entry = self.builder.first_entry(self.builder.runs.workers()).await;
-        match entry {
-            Some(entry) if entry.exists().await || entry.is_writable().await => {
-                self.set_up_locally().await.map(drop)
-            }
-            _ => self.publish(Vec::new()).await.map(drop),
+        let Some(entry) = entry else {
+            return self.publish(Vec::new()).await.map(drop);
+        };
+        let is_writable = entry.is_writable().await;
+        if !is_writable && !entry.exists().await {
+            return self.publish(Vec::new()).await.map(drop);
         }
+        if let Some(first) = self.set_up_locally().await?
+            && request.prefers_second_template()
+            && let Err(error) = SecondTemplate::of_process(&self, first)
+                .await
+                .obtain(!is_writable)
+                .await
+        {
+            tracing::warn!(%error, "cannot set up the second Python template, so the run imports SciPy itself");
+        }
+        Ok(())
     }
 
     /// Sets up Python for a node without sessions. Dropping the handle stops the task.
@@ -39,15 +51,21 @@ impl PythonSetup {
         self.set_building(true);
         AbortOnDropHandle::new(erased::spawn(async move {
             let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
-            loop {
-                let outcome = self.set_up_locally().await;
-                self.set_building(false);
-                match outcome {
-                    Ok(_) => break,
-                    Err(error) => self.back_off(error, &mut backoff).await,
+            let second = loop {
+                match self.set_up_locally().await {
+                    Ok(Some(first)) => break Some(SecondTemplate::of_process(&self, first).await),
+                    Ok(None) => break None,
+                    Err(error) => {
+                        self.set_building(false);
+                        self.back_off(error, &mut backoff).await;
+                    }
                 }
-            }
+            };
+            self.set_building(false);
             tracing::info!(packages = ?self.packages, "Python is ready");
+            if let Some(second) = second {
+                second.maintain().await;
+            }
         }))
     }
 

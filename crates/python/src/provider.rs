@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use super::bytecode::{BytecodeCache, SourceArchive};
 use super::distribution::Wheel;
 use super::error::Error;
+use super::second_template::PRELOADED_PACKAGES;
 use super::sources::Sources;
 use super::supply::{Supply, TIME_ZONE_PACKAGE, Wanted};
 
@@ -29,8 +30,10 @@ pub struct Provider {
     state: watch::Sender<State>,
     /// Unset in a process that executes only one run.
     bytecode: Arc<OnceLock<BytecodeCache>>,
-    /// Whether it serves the build of a template, whose responses must not reveal the rest of the configuration.
-    is_for_build: bool,
+    /// Changes whenever code installs a package of the second template.
+    preloaded_installs: watch::Sender<()>,
+    /// For the build of a template, the packages that it may install. It learns nothing else of the operator's list.
+    build_packages: Option<Vec<(&'static str, &'static str)>>,
 }
 
 #[derive(Clone)]
@@ -68,7 +71,8 @@ impl Provider {
         Self {
             sources,
             state: watch::Sender::new(State::Pending),
-            is_for_build: false,
+            preloaded_installs: watch::Sender::default(),
+            build_packages: None,
             bytecode: Arc::default(),
         }
     }
@@ -79,10 +83,14 @@ impl Provider {
         });
     }
 
-    pub fn for_build(sources: Arc<Sources>, supply: Arc<Supply>) -> Self {
+    pub fn for_build(
+        sources: Arc<Sources>,
+        supply: Arc<Supply>,
+        packages: Vec<(&'static str, &'static str)>,
+    ) -> Self {
         Self {
             state: watch::Sender::new(State::Ready(supply)),
-            is_for_build: true,
+            build_packages: Some(packages),
             ..Self::new(sources)
         }
     }
@@ -91,6 +99,18 @@ impl Provider {
         let supply = Arc::new(supply);
         self.state.send_replace(State::Ready(Arc::clone(&supply)));
         supply
+    }
+
+    /// Returns the distribution that was published last.
+    pub fn current(&self) -> Option<Arc<Supply>> {
+        match &*self.state.borrow() {
+            State::Ready(supply) => Some(Arc::clone(supply)),
+            _ => None,
+        }
+    }
+
+    pub fn watch_preloaded_installs(&self) -> watch::Receiver<()> {
+        self.preloaded_installs.subscribe()
     }
 
     /// Reports why there is no distribution, unless there is one.
@@ -139,8 +159,8 @@ impl Provider {
             }
             Request::List { pyodide } => {
                 let mut packages = self.sources.config.offered_packages();
-                if self.is_for_build {
-                    packages.on_demand.clear();
+                if let Some(offered) = &self.build_packages {
+                    packages.on_demand.clone_from(offered);
                     packages.prefixes.clear();
                 }
                 let listed: Vec<_> = packages
@@ -180,8 +200,19 @@ impl Provider {
                 let wheels = supply
                     .extend(&self.sources, &wanted, &installed, workspace)
                     .await?;
+                if wheels
+                    .iter()
+                    .any(|wheel| PRELOADED_PACKAGES.contains(&wheel.name.as_str()))
+                {
+                    self.preloaded_installs.send_replace(());
+                }
                 let describe = |wheel: &Wheel| {
-                    let mut fields = summary(wheel);
+                    // A template's response is also the record of its wheels.
+                    let mut fields = if self.build_packages.is_some() {
+                        json!(wheel)
+                    } else {
+                        summary(wheel)
+                    };
                     fields["file_name"] = json!(wheel.file_name);
                     fields["archive"] = json!(wheel.archive);
                     fields

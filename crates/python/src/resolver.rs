@@ -33,6 +33,8 @@ pub struct Resolver<'a> {
 pub struct SessionConstraints<'a> {
     /// The versions that the heap has. They cannot be replaced.
     pub installed: &'a BTreeMap<String, String>,
+    /// The wheels that the operator's list selects. They cannot be replaced either.
+    pub listed: &'a [Wheel],
     /// The dependencies of listed packages, which code may also request.
     pub implied: &'a BTreeSet<String>,
 }
@@ -122,8 +124,8 @@ impl Resolver<'_> {
         if let Some(version) = self.installed(name) {
             return Some((version, "this session already has"));
         }
-        if self.session.is_some()
-            && let Some(wheel) = self.stored.iter().find(|wheel| wheel.name == name)
+        if let Some(session) = &self.session
+            && let Some(wheel) = session.listed.iter().find(|wheel| wheel.name == name)
         {
             return Some((&wheel.version, "the operator's list selects"));
         }

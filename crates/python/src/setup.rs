@@ -14,7 +14,8 @@ use runs::packages::Downloader;
 use runs::readiness::Readiness;
 use runs::run::Runs;
 use runs::templates::Templates;
-use sessions::{PythonTemplate, Sessions, python_claims as claims};
+use sessions::python_claims::{self as claims, Queue};
+use sessions::{PythonTemplate, Sessions};
 use stored_data::blobs::Blobs;
 use supervisor::EngineId;
 use tokio::time::{sleep, timeout};
@@ -25,6 +26,7 @@ use super::cache::CacheEntry;
 use super::distribution::Distribution;
 use super::error::SetupError as Error;
 use super::provider::Provider;
+use super::second_template::SecondTemplate;
 use super::sources::Sources;
 use super::supply::Supply;
 use super::template::{TemplateStore, template_name};
@@ -111,11 +113,15 @@ impl PythonSetup {
             let mut previous = None;
             loop {
                 let record = self.establish(&store, &ready, previous).await;
+                let second = SecondTemplate::of_cluster(&self, &store, &record).await;
                 store
                     .sessions
                     .set_python_template(PythonTemplate::Named(record.name.clone()));
                 tracing::info!(template = record.name, packages = ?self.packages, "Python is ready");
-                clean_up_until_changed(&store, &record).await;
+                tokio::select! {
+                    () = clean_up_until_changed(&store, &record) => {}
+                    () = second.maintain() => {}
+                }
                 previous = Some(record);
             }
         }))
@@ -164,7 +170,7 @@ impl PythonSetup {
         let name = template_name(engine, &self.packages);
         let built = self.build_if_missing(store, &name, engine, previous).await;
         // A node that has failed leaves the queue too, because another node may be able to reach the sources.
-        claims::announce(&store.cluster, &name, false).await?;
+        claims::announce(&store.cluster, &name, None).await?;
         // A failure does not matter if another node has built the template meanwhile.
         let Some(record) = store.usable(&name, engine)? else {
             built?;
@@ -188,23 +194,9 @@ impl PythonSetup {
             return Ok(());
         }
         wait_for_upgrades(store).await;
-        claims::announce(&store.cluster, name, true).await?;
-        let queued = Instant::now();
-        let mut awaited = None;
-        loop {
-            // A builder writes its template before it leaves the queue, so the template must be read last.
-            let builder = claims::other_builder(&store.cluster).await?;
-            if store.usable(name, engine)?.is_some() {
-                return Ok(());
-            }
-            if builder.is_none() || queued.elapsed() > QUEUE_TIMEOUT {
-                break;
-            }
-            if builder != awaited {
-                tracing::info!(builder, "waiting for another node to set up Python");
-                awaited = builder;
-            }
-            sleep(QUEUE_POLL_PERIOD).await;
+        claims::announce(&store.cluster, name, Some(Queue::First)).await?;
+        if !wait_for_turn(store, Queue::First, name, engine).await? {
+            return Ok(());
         }
         let version = store.version(name);
         let workers = store.sessions.current_workers().await?;
@@ -233,6 +225,37 @@ impl PythonSetup {
         tracing::warn!(%error, retry_secs = delay.as_secs_f64().ceil() as u64, "cannot set up Python");
         self.provider.fail(error.to_string().into());
         sleep(delay).await;
+    }
+}
+
+/// Waits until this node is first in its queue. Returns `false` if another node has built the template meanwhile.
+#[boxed]
+pub async fn wait_for_turn(
+    store: &TemplateStore,
+    queue: Queue,
+    name: &str,
+    engine: EngineId,
+) -> Result<bool, Error> {
+    let queued = Instant::now();
+    let mut awaited = None;
+    loop {
+        // A builder writes its template before it leaves the queue, so the template must be read last.
+        let builder = claims::other_builder(&store.cluster, queue).await?;
+        if store.usable(name, engine)?.is_some() {
+            return Ok(false);
+        }
+        if builder.is_none() || queued.elapsed() > QUEUE_TIMEOUT {
+            return Ok(true);
+        }
+        if builder != awaited {
+            tracing::info!(
+                builder,
+                template = name,
+                "waiting for another node to set up Python"
+            );
+            awaited = builder;
+        }
+        sleep(QUEUE_POLL_PERIOD).await;
     }
 }
 

@@ -15,6 +15,7 @@ use runs::workspace::{PackSpool, SpooledPack};
 use sha2::{Digest as _, Sha256};
 use storage::BlobId;
 use stored_data::blobs::{Blobs, Pack, PackEncoding};
+use tokio::sync::watch;
 use url::Url;
 
 use super::distribution::{Archive, UnstoredPacks, Wheel};
@@ -29,6 +30,8 @@ pub struct Sources {
     pub config: PythonConfig,
     pub downloader: Downloader,
     pub spool: PackSpool,
+    /// The wheels of the second template, which code gets without a download.
+    pub preloaded_wheels: watch::Sender<Vec<Wheel>>,
     pages: Cache<Page>,
     /// By file name and hash.
     wheels: Cache<WheelFile, Error>,
@@ -69,6 +72,7 @@ impl Sources {
             config,
             downloader,
             spool,
+            preloaded_wheels: watch::Sender::default(),
             pages: Cache::new(cache_bytes_max / 16),
             wheels: Cache::new(cache_bytes_max / 2),
             storage: OnceLock::new(),
@@ -193,7 +197,7 @@ impl Sources {
         }
     }
 
-    /// Keeps the packs of a template that is not stored in a cluster.
+    /// Keeps the packs of a layer that is not stored in a cluster, and returns those of all such layers.
     pub async fn retain_packs(&self, packs: &[Pack]) -> Result<Vec<SpooledPack>, Error> {
         let packs = packs.to_vec();
         let spool = self.spool.clone();
@@ -209,9 +213,9 @@ impl Sources {
                 package: "pyodide".to_owned(),
                 kind: error.kind(),
             })?;
-        self.local_packs()
-            .extend(spooled.iter().map(|pack| (pack.id, pack.clone())));
-        Ok(spooled)
+        let mut local = self.local_packs();
+        local.extend(spooled.into_iter().map(|pack| (pack.id, pack)));
+        Ok(local.values().cloned().collect())
     }
 
     fn local_packs(&self) -> MutexGuard<'_, UnstoredPacks> {

@@ -139,8 +139,9 @@ impl Supply {
             .lock
             .get_or_try_init(|| self.read_lock(sources))
             .await?;
-        let stored = &self.distribution.wheels;
-        let listed = stored.iter().map(|wheel| wheel.name.clone());
+        let wheels = &self.distribution.wheels;
+        let stored = [&wheels[..], &sources.preloaded_wheels.borrow()].concat();
+        let listed = wheels.iter().map(|wheel| wheel.name.clone());
         let implied = lock.with_dependencies(
             listed
                 .chain(sources.config.packages.on_demand_entries())
@@ -150,9 +151,10 @@ impl Supply {
             sources,
             owner: &workspace.owner,
             lock,
-            stored,
+            stored: &stored,
             session: Some(SessionConstraints {
                 installed,
+                listed: wheels,
                 implied: &implied,
             }),
         };

@@ -11,7 +11,10 @@ use common::util::hex;
 use runs::run::{PYTHON_SETUP_CODE, StoredReply};
 use runs::templates::{TemplateOptions, TemplateSource, Templates, is_python_template};
 use serde::Deserialize as _;
-use sessions::{HeapId, PYTHON_TEMPLATE_PREFIX, Sessions, TemplateLayer, python_claims as claims};
+use sessions::{
+    HeapId, PYTHON_TEMPLATE_PREFIX, Sessions, TemplateLayer, python_claims as claims,
+    second_template_name,
+};
 use sha2::{Digest as _, Sha256};
 use supervisor::EngineId;
 
@@ -141,7 +144,11 @@ impl TemplateStore {
             return Ok(());
         }
         for record in records {
-            if claims.iter().all(|claim| claim.template != record.name) {
+            let is_used_by = |claim: &claims::Claim| {
+                record.name == claim.template
+                    || record.name == second_template_name(&claim.template)
+            };
+            if !claims.iter().any(is_used_by) {
                 self.templates
                     .delete(&Caller::anonymous_admin(), &record.name)
                     .await?;
@@ -166,7 +173,7 @@ impl TemplateStore {
         }
     }
 
-    async fn reply(&self, heap: HeapId) -> Result<StoredReply, sessions::Error> {
+    pub async fn reply(&self, heap: HeapId) -> Result<StoredReply, sessions::Error> {
         let (_, _, reply) = self.sessions.run_of(heap).await?;
         StoredReply::of_commit(heap, &reply)
     }

@@ -18,6 +18,7 @@
 //! * `template_heaps`: starts sessions from templates; `template_pool`: the processes of templates in use.
 //! * `template_layer`: a template's run as a value, which can be built and kept outside a cluster.
 //! * `python_template`: the template that Python runs start from; `python_claims`: which nodes use and build it.
+//! * `deferred_load`: loads the second Python template from the user's cache when a request needs it.
 //! * `stopped_engines`: stops the processes of suspended and retired engines.
 //! * `deletions`: stops the processes of deleted sessions; `erase_cached`: also removes their cached heaps.
 //!
@@ -34,6 +35,7 @@
 
 pub mod allowlists;
 mod commit;
+mod deferred_load;
 mod deletions;
 mod erase_cached;
 mod error;
@@ -83,6 +85,7 @@ use tokio_util::task::TaskTracker;
 
 pub use self::commit::attempt::{Attempt, AttemptOutcome};
 pub use self::commit::language_of;
+pub use self::deferred_load::DeferredLoad;
 pub use self::error::{DISK_FULL_HINT, Error, QUOTA_HINT, hint};
 pub use self::fork_warnings::bounded_package_names;
 pub use self::history::compare::{Comparison, Difference, ValuePreview};
@@ -100,6 +103,7 @@ pub use self::lock::{EarlierRun, RunOutcome, Scope, SessionLock, StatefulRun};
 use self::metrics::SessionMetrics;
 pub use self::python_template::{
     PYTHON_BUILD_WAIT_MAX, PYTHON_TEMPLATE, PYTHON_TEMPLATE_PREFIX, PythonError, PythonTemplate,
+    second_template_name,
 };
 use self::restore::heap_cache::HeapCache;
 use self::restore::memory_budget::RestoreBudget;
@@ -140,6 +144,7 @@ struct Inner {
     warm: WarmPool,
     templates: TemplatePool,
     python_template: watch::Sender<PythonTemplate>,
+    second_template_load: DeferredLoad,
     closed_ports: ownership::closed_ports::ClosedPorts,
     heap_cache: Arc<HeapCache>,
     history_packs: PackCache,
@@ -211,6 +216,7 @@ impl Sessions {
                 Some(_) => PythonTemplate::Building,
                 None => PythonTemplate::Off,
             }),
+            second_template_load: DeferredLoad::default(),
             warm: WarmPool::new(config, warm_max),
             closed_ports: ownership::closed_ports::ClosedPorts::default(),
             committed: AtomicU64::new(0),

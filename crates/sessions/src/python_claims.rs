@@ -20,6 +20,18 @@ struct StoredClaim {
     template: String,
     incarnation: u64,
     is_building: bool,
+    /// Releases up to 0.6.0 omit this.
+    #[serde(default)]
+    is_building_second: Option<bool>,
+}
+
+/// A queue of nodes that want to build a template. The second template must not delay another node's first.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Queue {
+    /// For the template that a node needs before it can run Python.
+    First,
+    /// For the template with SciPy.
+    Second,
 }
 
 /// The claim of a member of the cluster.
@@ -30,20 +42,27 @@ pub struct Claim {
     pub template: String,
     /// Whether the process that wrote the claim is still running.
     pub is_live: bool,
-    /// When the node joined the queue of builders.
-    pub queued_ms: Option<u64>,
+    /// The queue that the node is in, and when it joined.
+    pub queued_ms: Option<(Queue, u64)>,
+    /// If not, the node's release would delete a second template.
+    pub knows_second_template: bool,
 }
 
 /// Writes this node's claim. Afterwards, [`read_all`] sees it and all earlier ones.
 #[boxed]
-pub async fn announce(cluster: &Cluster, template: &str, is_building: bool) -> Result<(), Error> {
+pub async fn announce(
+    cluster: &Cluster,
+    template: &str,
+    queue: Option<Queue>,
+) -> Result<(), Error> {
     let node = cluster.node().ok_or_else(|| Error::Unavailable {
         reason: "the node has not joined its cluster".into(),
     })?;
     let claim = StoredClaim {
         template: template.to_owned(),
         incarnation: cluster.incarnation(),
-        is_building,
+        is_building: queue == Some(Queue::First),
+        is_building_second: Some(queue == Some(Queue::Second)),
     };
     write(
         cluster,
@@ -83,11 +102,19 @@ pub async fn read_all(cluster: &Cluster) -> Result<Vec<Claim>, Error> {
             && let Ok(claim) = serde_json::from_str::<StoredClaim>(&setting.value)
         {
             let is_live = node.alive && node.incarnation == claim.incarnation;
+            let queue = match (claim.is_building, claim.is_building_second) {
+                (true, _) => Some(Queue::First),
+                (_, Some(true)) => Some(Queue::Second),
+                _ => None,
+            };
             claims.push(Claim {
                 node: node.id,
                 template: claim.template,
                 is_live,
-                queued_ms: (is_live && claim.is_building).then_some(setting.changed_ms),
+                queued_ms: queue
+                    .filter(|_| is_live)
+                    .map(|queue| (queue, setting.changed_ms)),
+                knows_second_template: claim.is_building_second.is_some(),
             });
         }
     }
@@ -95,11 +122,14 @@ pub async fn read_all(cluster: &Cluster) -> Result<Vec<Claim>, Error> {
 }
 
 /// Returns the node that may build now, unless it is this one.
-pub async fn other_builder(cluster: &Cluster) -> Result<Option<u64>, Error> {
+pub async fn other_builder(cluster: &Cluster, queue: Queue) -> Result<Option<u64>, Error> {
     let claims = read_all(cluster).await?;
     let first = claims
         .iter()
-        .filter_map(|claim| Some((claim.queued_ms?, claim.node)))
+        .filter_map(|claim| {
+            let (joined, joined_ms) = claim.queued_ms?;
+            (joined == queue).then_some((joined_ms, claim.node))
+        })
         .min();
     Ok(first
         .map(|(_, node)| node)

@@ -9,7 +9,7 @@ use common::error_code::{CallerError, ErrorCode};
 use worker_protocol::Language;
 
 use super::commit::language_of;
-use super::{Error, HeapId, Sessions, Target, TemplateHeap};
+use super::{DeferredLoad, Error, HeapId, Sessions, Target, TemplateHeap};
 
 /// The name of this node's Python template, for the owners who have no other template of that name.
 pub const PYTHON_TEMPLATE: &str = "python";
@@ -18,6 +18,11 @@ pub const PYTHON_TEMPLATE_PREFIX: &str = "python-";
 
 /// How long a request waits for the template.
 pub const PYTHON_BUILD_WAIT_MAX: Duration = Duration::from_secs(600);
+
+/// The name of the template that adds SciPy and scikit-learn to the Python template `first`.
+pub fn second_template_name(first: &str) -> String {
+    format!("{first}-scipy")
+}
 
 /// The state of this node's Python template.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,6 +112,26 @@ impl Sessions {
                 .owned("", &name)
                 .ok_or(PythonError::Building)?,
         )
+    }
+
+    /// Like [`Self::python_template`], but returns the second template if that is preferred and exists.
+    pub(crate) fn best_python_template(&self, prefers_second: bool) -> Result<TemplateHeap, Error> {
+        let first = self.python_template()?;
+        if prefers_second
+            && let PythonTemplate::Named(name) = &*self.inner.python_template.borrow()
+            && let Some(second) = self.inner.cluster.state().templates().owned("", &second_template_name(name))
+            // An admin's own template of that name has no `preload`.
+            && !second.preload.is_empty()
+            && second.engine_id == first.engine.0
+        {
+            return TemplateHeap::of(second);
+        }
+        Ok(first)
+    }
+
+    /// The load of the second template from the user's cache.
+    pub fn second_template_load(&self) -> &DeferredLoad {
+        &self.inner.second_template_load
     }
 
     /// Whether the Python template is being built.

@@ -48,6 +48,8 @@ pub struct TemplateRequest<'a> {
     pub is_replay: bool,
     /// The language of the code.
     pub language: Language,
+    /// Whether a Python run should start from the template with SciPy.
+    pub prefers_second: bool,
 }
 
 impl TemplateHeap {
@@ -90,7 +92,7 @@ impl Sessions {
         name: Option<&str>,
     ) -> Result<Option<TemplateHeap>, Error> {
         if self.is_python_template(owner, name) {
-            return self.python_template().map(Some);
+            return self.best_python_template(true).map(Some);
         }
         let found = self.local_template(owner, name)?;
         let Some(unknown) = name.filter(|name| found.is_none() && !name.is_empty()) else {
@@ -161,8 +163,8 @@ impl Sessions {
                 }
             }
         }
-        if is_python_default {
-            return self.python_template().map(Some);
+        if is_python_default || self.is_python_template(owner, name) {
+            return self.best_python_template(request.prefers_second).map(Some);
         }
         self.resolve_template(owner, name).await
     }
@@ -205,6 +207,7 @@ impl Sessions {
         check_name(&name)?;
         if self.is_python_template(&caller.owner, template) {
             self.await_python_template().await?;
+            self.second_template_load().request().await;
         }
         match self.resolve_template(&caller.owner, template).await? {
             Some(template) => {

@@ -18,6 +18,7 @@ import { createInstaller, resolvePackages } from "./packages.js";
 import { Reseeder } from "./randomness.js";
 import { limitRecursion } from "./recursion.js";
 import { createScheduler } from "./scheduler.js";
+import { forgetSymbols } from "./symbols.js";
 
 const { parse, stringify } = JSON;
 /** The node warns of heaps whose revision has known faults. */
@@ -70,6 +71,7 @@ export async function start(host) {
     list_writable_files: openFiles.list,
     schedule: scheduler.schedule,
     when_idle: scheduler.whenIdle,
+    forget_symbols: (/** @type {string} */ directory) => forgetSymbols(module, directory),
     locate: () => void frames.location(undefined),
     track_generator: reseeder.track.bind(reseeder),
     set_seeded: reseeder.setSeeded.bind(reseeder),

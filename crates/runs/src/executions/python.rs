@@ -70,6 +70,12 @@ impl Executions {
             }
             self.await_python_build(request).await?;
         }
+        if is_from_client && request.prefers_second_template() {
+            let load = self.sessions.as_ref().map(Sessions::second_template_load);
+            load.unwrap_or(self.runs.second_template_load())
+                .request()
+                .await;
+        }
         Ok(None)
     }
 

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use base::erased::boxed;
-use sessions::{PYTHON_BUILD_WAIT_MAX, PythonError, TemplateLayer, limits_in_template};
+use sessions::{
+    DeferredLoad, PYTHON_BUILD_WAIT_MAX, PythonError, TemplateLayer, limits_in_template,
+};
 use supervisor::session::StateLimits;
 use supervisor::{FinishedRun, RunAction, RunRequest, TemplateWorkers, Workers};
 use tokio_util::sync::CancellationToken;
@@ -28,6 +30,8 @@ pub struct LocalTemplates {
     pub is_building: bool,
     /// Without it, each run loads the interpreter.
     pub first: Option<Arc<LocalTemplate>>,
+    /// The template with SciPy.
+    pub second: Option<Arc<LocalTemplate>>,
 }
 
 impl LocalTemplate {
@@ -93,6 +97,11 @@ impl Runs {
         self.inner.local_templates.send_modify(update);
     }
 
+    /// The load of the second template from the user's cache.
+    pub fn second_template_load(&self) -> &DeferredLoad {
+        &self.inner.second_template_load
+    }
+
     /// Whether a Python request would have to wait for its template.
     pub(crate) fn is_building_local_template(&self) -> bool {
         self.inner.local_templates.borrow().is_building
@@ -112,6 +121,10 @@ impl Runs {
             return None;
         }
         let templates = self.inner.local_templates.borrow();
-        templates.first.clone()
+        let second = templates
+            .second
+            .as_ref()
+            .filter(|_| request.prefers_second_template());
+        second.or(templates.first.as_ref()).cloned()
     }
 }

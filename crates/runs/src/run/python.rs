@@ -3,16 +3,20 @@
 use common::config::{Bound, PerLimit, RunConfig};
 use common::hint::Hint;
 use common::util::json_text;
-use sessions::PythonError;
+use sessions::{PythonError, Target};
 
 use super::limits::Limits;
 use super::runs::Inner;
-use super::{Error, ExecutionRequest, LimitOverrides};
+use super::{Error, ExecutionRequest, Language, LimitOverrides};
 
 /// Enough to load the interpreter and pandas on a slow machine.
 const TIMEOUT_MS: u64 = 120_000;
 /// The code that builds the Python template. The console's notebook recognizes this text.
 pub const PYTHON_SETUP_CODE: &str = "await __import__('_mcp_v8').warm_up()";
+/// The code that builds the second template on top of the first. The console recognizes it too.
+pub const PYTHON_PRELOAD_CODE: &str = "__import__('_mcp_v8').preload()";
+/// The modules of the default packages that import SciPy.
+const SCIPY_MODULES: [&str; 4] = ["scipy", "sklearn", "seaborn", "statsmodels"];
 
 /// The warning for a run that had to load the interpreter, although the node has a template for that.
 pub(super) fn slow_start_warning() -> String {
@@ -48,6 +52,32 @@ pub(super) fn json_for_code(json: &str, is_python: bool) -> String {
     } else {
         json_text::for_javascript(json).into_owned()
     }
+}
+
+impl ExecutionRequest {
+    /// Whether the request should start from the template with SciPy. A session may import it later, but every
+    /// stateless run pays for the size of its template. A wrong guess costs only time.
+    pub fn prefers_second_template(&self) -> bool {
+        if matches!(self.target, Some(Target::Session(_))) {
+            return true;
+        }
+        let files = self.files.iter().flat_map(|files| &files.inline);
+        let mut modules = files.filter(|(path, _)| {
+            [".py", ".ipynb"]
+                .iter()
+                .any(|end| path.as_str().ends_with(end))
+        });
+        self.language == Language::Python
+            && (imports_scipy(&self.code)
+                || modules.any(|(_, contents)| {
+                    str::from_utf8(contents.as_bytes()).is_ok_and(imports_scipy)
+                }))
+    }
+}
+
+fn imports_scipy(code: &str) -> bool {
+    let mut imports = code.lines().filter(|line| line.contains("import"));
+    imports.any(|line| SCIPY_MODULES.iter().any(|module| line.contains(module)))
 }
 
 impl Limits {
@@ -86,7 +116,7 @@ impl Inner {
     pub(super) fn python_limits(&self, request: &ExecutionRequest) -> Result<Limits, Error> {
         // An older member can decode neither the forwarded request nor the task.
         self.require_feature(cluster::state::Feature::Python)?;
-        let limits = if request.code == PYTHON_SETUP_CODE {
+        let limits = if [PYTHON_SETUP_CODE, PYTHON_PRELOAD_CODE].contains(&request.code.as_str()) {
             // A replay of a template's build needs as much as the build had.
             Limits::python_setup(&self.config)
         } else {

@@ -12,6 +12,7 @@ use common::config::{ClientAccess, QuotasConfig, RunConfig};
 use common::util::clock::now_ms;
 use egress::Egress;
 use futures::Stream;
+use sessions::DeferredLoad;
 use stored_data::quotas::Quotas;
 use supervisor::{RunLimits, Workers};
 use tokio::sync::{Notify, watch};
@@ -53,6 +54,7 @@ pub(super) struct Inner {
     pub(super) commands: OnceLock<Arc<Commands>>,
     /// Empty on a node with sessions.
     pub(super) local_templates: watch::Sender<LocalTemplates>,
+    pub(super) second_template_load: DeferredLoad,
     /// Unset when running standalone.
     grants: OnceLock<ClientGrants>,
     /// `None` when running standalone, without a node.
@@ -121,6 +123,7 @@ impl Runs {
             config,
             commands: OnceLock::new(),
             local_templates: watch::Sender::default(),
+            second_template_load: DeferredLoad::default(),
             grants: OnceLock::new(),
             node: OnceLock::new(),
             incarnation,

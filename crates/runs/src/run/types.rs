@@ -105,6 +105,7 @@ impl ExecutionRequest {
             name: self.template.as_deref(),
             is_replay: self.replay_journal.is_some(),
             language: self.language,
+            prefers_second: self.prefers_second_template(),
         }
     }
 

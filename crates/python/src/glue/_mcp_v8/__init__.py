@@ -10,3 +10,10 @@ async def warm_up() -> None:
     from . import warming
 
     await warming.warm_up()
+
+
+def preload() -> None:
+    """Prepares the template to be the one with SciPy and scikit-learn."""
+    from . import warming
+
+    warming.preload()

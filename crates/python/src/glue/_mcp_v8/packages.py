@@ -12,7 +12,7 @@ from typing import Any, NotRequired, TypedDict
 
 from _mcp_v8_core import install_package, list_on_demand, list_packages, resolve_packages
 
-from . import runs, stand_ins
+from . import preloaded, runs, stand_ins
 from .callers import is_user_code
 
 SITE_DIRECTORY = site.getsitepackages()[0]
@@ -49,6 +49,7 @@ may_download = True
 
 
 def install() -> None:
+    preloaded.install()
     sys.meta_path.append(_PackageFinder())
 
 
@@ -93,7 +94,8 @@ def _unpack(package: Package) -> None:
     name = package["name"]
     before = set(os.listdir(SITE_DIRECTORY))
     directory = LIBRARY_DIRECTORY if package.get("installDirectory") == "dynlib" else SITE_DIRECTORY
-    if (failure := install_package(name, directory, package.get("path"))) is not None:
+    is_restored = preloaded.restore_files(package.get("path"))
+    if not is_restored and (failure := install_package(name, directory, package.get("path"))) is not None:
         raise InstallError(f"The package {name} could not be loaded: {failure}")
     versions[name] = package["version"]
     installed[name] = sorted(set(os.listdir(SITE_DIRECTORY)) - before)
@@ -150,7 +152,7 @@ class _PackageFinder:
         if len(installed) == count and path is None:
             _download_module(name)
         if len(installed) > count:
-            return PathFinder.find_spec(name, path, target)
+            return preloaded.finder.find_spec(name, path, target) or PathFinder.find_spec(name, path, target)
         return stand_ins.find_spec(name) if name in stand_ins.MODULES and is_explicit_import() else None
 
     def find_distributions(self, context: Any = None) -> Iterable[Any]:

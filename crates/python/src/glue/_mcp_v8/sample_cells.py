@@ -35,3 +35,23 @@ both = pd.concat([df, df.copy()], ignore_index=True); both.loc[both["city"] == "
 [len(df.to_csv(index=False)), df.head(3).to_dict("records"), pd.json_normalize(json.loads(items.to_json(orient="records"))).shape]
 df.select_dtypes("number").corr().to_numpy().round(2).tolist()
 """
+
+# The first calls of the packages in the second template, by top-level module.
+PRELOADED = {
+    "scipy": """
+import numpy as np; from scipy import optimize, stats; x, y = np.random.default_rng(0).normal(size=(2, 200))
+stats.ttest_ind(x, y), stats.pearsonr(x, y), stats.spearmanr(x, y), stats.mannwhitneyu(x, y), stats.linregress(x, y), stats.f_oneway(x, y)
+stats.chi2_contingency([[3, 4], [5, 6]]), stats.shapiro(x), stats.norm.ppf(0.9), stats.zscore(x), stats.gaussian_kde(x)(y)
+optimize.curve_fit(lambda x, a, b: a * x + b, x, y), optimize.minimize(lambda point: point @ point, [1, 2])
+""",
+    "sklearn": """
+import numpy as np; from sklearn import decomposition, ensemble, linear_model, metrics, model_selection, preprocessing
+X = preprocessing.StandardScaler().fit_transform(np.random.default_rng(0).normal(size=(2000, 4))); y = X[:, 0] * X[:, 1] > 0
+X, U, y, v = model_selection.train_test_split(X, y, random_state=0)
+linear_model.LinearRegression().fit(X, y).score(U, v)
+metrics.classification_report(v, linear_model.LogisticRegression().fit(X, y).predict(U))
+ensemble.RandomForestClassifier(20, random_state=0).fit(X, y).score(U, v)
+ensemble.RandomForestRegressor(5, random_state=0).fit(X, y).predict(U)
+decomposition.PCA(2).fit_transform(U)
+""",
+}

@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import os
 import sys
 from contextlib import redirect_stderr, redirect_stdout
 from importlib import import_module
@@ -9,13 +10,21 @@ from io import StringIO
 
 from _mcp_v8_core import locate
 
-from . import cells, figures, immortality, packages, randomness, runs, sample_cells, texts, tracebacks, tuning, values
+from . import cells, figures, immortality, packages, preloaded, randomness, runs, sample_cells, texts, tracebacks, tuning, values
 
 # The standard library comes as source code, so each import has to compile it.
 STANDARD_MODULES = (
     *("csv", "datetime", "decimal", "fractions", "hashlib", "pickle", "pprint", "statistics", "unicodedata", "urllib.parse", "uuid"),
     *("_strptime", "encodings.cp1252", "encodings.latin_1", "encodings.utf_8_sig"),
 )
+# The submodules that the second template imports.
+PRELOADED_MODULES = {
+    "scipy": "cluster.hierarchy constants fft integrate interpolate linalg ndimage optimize signal sparse.csgraph spatial stats",
+    "sklearn": (
+        "cluster compose datasets decomposition ensemble feature_extraction.text feature_selection impute inspection linear_model "
+        "manifold metrics mixture model_selection naive_bayes neighbors pipeline preprocessing svm tree"
+    ),
+}
 RESULT_BYTES_MAX = 2**20
 # CPython specializes an instruction after a few executions. V8 optimizes a C function only after much more work.
 VARIED_ROUNDS = 4
@@ -39,6 +48,38 @@ async def warm_up() -> None:
                 exercise()
         tuning.exercise_interpreter()
         await _exercise_glue()
+    _finish()
+
+
+def preload() -> None:
+    """Imports the packages that the node offers on demand, which are those of PRELOADED_MODULES, and hides them again."""
+    environment = dict(os.environ)
+    added = {package["name"]: package for package in packages.download(requirements=sorted(packages.on_demand().values()))}
+    packages.may_download = False
+    with redirect_stdout(StringIO()), redirect_stderr(StringIO()):
+        # This order puts each package after its dependencies.
+        for package in [added[name] for name in packages.installed if name in added]:
+            dependencies = [added[name] for name in map(packages.normalize, package["depends"]) if name in added]
+            for name in _top_level_modules(package):
+                with preloaded.recording(name, package["path"], [module for other in dependencies for module in _top_level_modules(other)]):
+                    import_module(name)
+                    for submodule in PRELOADED_MODULES.get(name, "").split():
+                        import_module(f"{name}.{submodule}")
+                    _run_cells(sample_cells.PRELOADED.get(name, ""), {})
+    preloaded.hide({package["path"]: packages.installed.pop(name) for name, package in added.items()})
+    for name in added:
+        del packages.versions[name]
+    os.environ.clear()
+    os.environ.update(environment)
+    _finish()
+
+
+def _top_level_modules(package: packages.Package) -> list[str]:
+    present = {entry.removesuffix(".py") for entry in packages.installed[package["name"]]}
+    return sorted(present.intersection(package["imports"]))
+
+
+def _finish() -> None:
     packages.may_download = True
     randomness.forget_seeds()
     cells.forget_all()

@@ -66,6 +66,9 @@ pub struct MeBody {
 pub struct PythonBody {
     /// The operator's list of packages. Code can also import their dependencies.
     packages: Vec<String>,
+    /// The download or build that the caller's Python runs may be waiting for, as text for a person.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    progress: Option<String>,
 }
 
 /// Get the caller's identity.
@@ -99,6 +102,11 @@ pub async fn me(
                 .into_iter()
                 .chain(python.offered_packages().on_demand_entries())
                 .collect(),
+            progress: state
+                .executions
+                .runs()
+                .python_progress()
+                .current(&caller.owner),
         }),
     }))
 }

@@ -1,5 +1,6 @@
 //! The `exec` command: runs code locally or on a server.
 
+use std::future::ready;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +33,7 @@ use super::project::Project;
 use super::report::Report;
 use super::run_stream::{ACCEPT_EVENTS, RunPrinter, print_gap, repeat_header};
 use super::source::{self, Source};
-use super::{Exit, http_client, terminal};
+use super::{Exit, http_client, python_status, terminal};
 
 /// Runs code locally or on a server, and prints the output and result.
 pub async fn exec(args: ExecArgs) -> anyhow::Result<Exit> {
@@ -60,7 +61,15 @@ pub async fn exec(args: ExecArgs) -> anyhow::Result<Exit> {
         host_files: HostFiles::new(args.source.as_deref(), args.url.is_some()),
     };
     let json = match &args.url {
-        Some(url) => remote(url, &args, project, input, script).await?,
+        Some(url) => {
+            let is_python = project.source.language == LanguageArg::Python;
+            let current_step = || async {
+                let reply = http_client::send(url, Method::GET, "/api/me", None).await;
+                python_status::step_in(&reply.ok()?.body)
+            };
+            let run = Box::pin(remote(url, &args, project, input, script));
+            python_status::showing(is_python, current_step, run).await?
+        }
         None => {
             let mut options = args.options.to_options();
             let config = match args.local.to_config(&mut options, project.source.language) {
@@ -127,17 +136,6 @@ async fn local(
     } else {
         None
     };
-    let _checkouts = match config.commands {
-        Some(commands) => {
-            let directory =
-                tempfile::tempdir().context("cannot create a directory for commands")?;
-            let sandbox = Sandbox::start(commands, directory.path(), egress).await?;
-            runs.enable_commands(sandbox, directory.path().join("checkouts"))?;
-            Some(directory)
-        }
-        None => None,
-    };
-    runs::tools::Tools::register(&runs, mcp_servers.clone());
     let files = RunFileRequest {
         inline: files,
         ..RunFileRequest::default()
@@ -151,10 +149,24 @@ async fn local(
         files: (!files.inline.is_empty()).then(|| Arc::new(files)),
         ..ExecutionRequest::new(&Caller::anonymous_admin())
     };
+    let is_python = python.is_some();
+    let owner = request.owner.clone();
+    let current_step = || ready(runs.python_progress().current(&owner));
     if let Some(python) = python {
-        let started = python.start_standalone(&request);
+        let started = python_status::showing(true, current_step, python.start_standalone(&request));
         started.await.context("cannot set up Python")?;
     }
+    let _checkouts = match config.commands {
+        Some(commands) => {
+            let directory =
+                tempfile::tempdir().context("cannot create a directory for commands")?;
+            let sandbox = Sandbox::start(commands, directory.path(), egress).await?;
+            runs.enable_commands(sandbox, directory.path().join("checkouts"))?;
+            Some(directory)
+        }
+        None => None,
+    };
+    runs::tools::Tools::register(&runs, mcp_servers.clone());
     // `ctrl_c()` would install the handler only when it is polled, which can be after the first output.
     let mut interrupts = signal(SignalKind::interrupt())?;
     let taken = runs.run(request, None, Some(Duration::ZERO)).await?;
@@ -163,7 +175,7 @@ async fn local(
     let mut interrupted = false;
     let execution = loop {
         let event = tokio::select! {
-            event = events.next() => event,
+            event = python_status::showing(is_python, current_step, events.next()) => event,
             // Keep reading after cancelling: the final state also arrives as an event.
             _ = interrupts.recv(), if !interrupted => {
                 interrupted = true;

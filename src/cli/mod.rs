@@ -32,6 +32,7 @@ mod migrate;
 mod package_args;
 mod progress;
 mod project;
+mod python_status;
 mod repl;
 mod report;
 mod run_options;

@@ -17,7 +17,7 @@ use super::table::{terminal_width, truncate};
 const FIRST_DRAW_DELAY: Duration = Duration::from_millis(500);
 const DRAW_INTERVAL: Duration = Duration::from_millis(100);
 const CHUNK_BYTES: usize = 256 << 10;
-const CLEAR_LINE: &str = "\r\x1b[K";
+pub(super) const CLEAR_LINE: &str = "\r\x1b[K";
 
 /// A status line, which is erased on drop.
 pub struct Progress {

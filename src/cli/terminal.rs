@@ -53,6 +53,7 @@ impl<W: IsTerminal> Output<W> {
 impl<W: Write> Write for Output<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.is_terminal {
+            super::python_status::erase();
             let safe = escape::for_terminal(&String::from_utf8_lossy(bytes));
             self.stream.write_all(safe.as_bytes())?;
         } else {

@@ -7,6 +7,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use common::caller::Owner;
 use common::util::shorten::first_bytes;
 use rmcp::model::{
     LoggingLevel, LoggingMessageNotificationParam, ProgressNotificationParam, ProgressToken,
@@ -14,7 +15,7 @@ use rmcp::model::{
 };
 use rmcp::service::RequestContext;
 use rmcp::{Peer, RoleServer};
-use runs::run::ConsoleLevel;
+use runs::run::{ConsoleLevel, PythonProgress};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -85,16 +86,37 @@ impl CallNotifier {
         self.log(LoggingLevel::Warning, &text).await;
     }
 
-    /// Sends progress at intervals for as long as it is polled, if the client asked for progress.
-    pub fn heartbeats(&self) -> impl Future<Output = Infallible> + use<> {
+    /// Sends progress at intervals for as long as it is polled, if the client asked for progress. `python` has the
+    /// downloads and builds that the call may wait for, each of which is reported when it begins.
+    pub fn heartbeats(
+        &self,
+        python: Option<(PythonProgress, Owner)>,
+    ) -> impl Future<Output = Infallible> + use<> {
         let mut notifier = self.clone();
+        let python = python.filter(|_| self.token.is_some());
+        let period = if python.is_some() {
+            PROGRESS_INTERVAL
+        } else {
+            HEARTBEAT_INTERVAL
+        };
         async move {
+            let mut reported = None;
+            let mut reported_at = Instant::now();
             loop {
-                tokio::time::sleep(HEARTBEAT_INTERVAL).await;
-                let text = format!(
-                    "still running after {} s",
-                    notifier.began.elapsed().as_secs()
-                );
+                tokio::time::sleep(period).await;
+                let step = python
+                    .as_ref()
+                    .and_then(|(progress, owner)| progress.current(owner));
+                let is_new = step.is_some() && step != reported;
+                if !is_new && reported_at.elapsed() < HEARTBEAT_INTERVAL {
+                    continue;
+                }
+                let secs = notifier.began.elapsed().as_secs();
+                let text = step
+                    .clone()
+                    .unwrap_or_else(|| format!("still running after {secs} s"));
+                reported = step;
+                reported_at = Instant::now();
                 notifier.progress(&text).await;
             }
         }

@@ -259,9 +259,13 @@ impl McpHandler {
         }
         let level = *self.level.lock().unwrap_or_else(PoisonError::into_inner);
         let listener = CallNotifier::from_request(&context, level);
-        let heartbeats = listener.heartbeats();
-        let session = session_of(&context)?;
         let services = &self.shared.services;
+        let python = (request.name == "run_python").then(|| {
+            let progress = services.executions.runs().python_progress();
+            (progress.clone(), caller.owner.clone())
+        });
+        let heartbeats = listener.heartbeats(python);
+        let session = session_of(&context)?;
         let note = new_session::note(services, &caller, &request).await;
         let tools = &self.shared.tools;
         let call = async {

@@ -93,6 +93,10 @@ impl Builder {
         let supply = supply.await?;
         let lifetime = supply.has_index_wheels().then_some(INDEX_WHEELS_LIFETIME);
         tracing::info!("building the Python template");
+        let _step = self
+            .sources
+            .progress
+            .begin(None, "Building the Python template, which happens once");
         let layer = self.build(workers, None, supply).await?;
         if let Some(entry) = entry {
             entry.write(&layer, lifetime).await;

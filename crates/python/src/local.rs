@@ -12,7 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::cache::CacheEntry;
 use super::error::SetupError as Error;
 use super::second_template::SecondTemplate;
-use super::setup::{PythonSetup, RETRY_DELAY_MAX, RETRY_DELAY_MIN};
+use super::setup::{LOADING_STEP, PythonSetup, RETRY_DELAY_MAX, RETRY_DELAY_MIN};
 use super::supply::Supply;
 use super::template::distribution_in;
 
@@ -36,12 +36,17 @@ impl PythonSetup {
         }
         if let Some(first) = self.set_up_locally().await?
             && request.prefers_second_template()
-            && let Err(error) = SecondTemplate::of_process(&self, first)
-                .await
-                .obtain(!is_writable)
-                .await
         {
-            tracing::warn!(%error, "cannot set up the second Python template, so the run imports SciPy itself");
+            let second = SecondTemplate::of_process(&self, first).await;
+            let text = if second.is_cached().await {
+                LOADING_STEP
+            } else {
+                "Building the template with SciPy, for later runs too"
+            };
+            let _step = self.sources.progress.begin(None, text);
+            if let Err(error) = second.obtain(!is_writable).await {
+                tracing::warn!(%error, "cannot set up the second Python template, so the run imports SciPy itself");
+            }
         }
         Ok(())
     }
@@ -78,6 +83,7 @@ impl PythonSetup {
     /// Opens the template and returns its layer. If there can be none, it only obtains the distribution.
     #[boxed]
     async fn set_up_locally(&self) -> Result<Option<TemplateLayer>, Error> {
+        let _step = self.sources.progress.begin(None, LOADING_STEP);
         let mut attempts = 0;
         let reason = loop {
             if let Err(error) = kernel::check_sessions().await {

@@ -40,6 +40,9 @@ pub async fn files(sources: &Sources, stored: Option<&Archive>) -> Result<Files,
         files
     } else {
         tracing::info!(version = PYODIDE_VERSION, "downloading Pyodide");
+        let _step = sources
+            .progress
+            .begin(None, format!("Downloading Pyodide {PYODIDE_VERSION}"));
         let download = sources.downloader.npm_package(
             "pyodide",
             PYODIDE_VERSION,

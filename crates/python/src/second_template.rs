@@ -115,7 +115,7 @@ impl<'a> SecondTemplate<'a> {
         }
     }
 
-    async fn is_cached(&self) -> bool {
+    pub async fn is_cached(&self) -> bool {
         match &self.entry {
             Some(entry) => entry.exists().await,
             None => false,

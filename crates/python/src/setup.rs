@@ -37,6 +37,8 @@ const QUIET_RETRY_DELAY_MAX: Duration = Duration::from_secs(4);
 const QUEUE_POLL_PERIOD: Duration = Duration::from_millis(250);
 /// How long a node waits for other builders before it builds anyway.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(480);
+/// The progress between the longer steps of the set-up.
+pub const LOADING_STEP: &str = "Loading the Python template";
 const CLEANUP_PERIOD: Duration = Duration::from_secs(60);
 
 /// Sets up Python for the runs of one process.
@@ -65,6 +67,7 @@ impl PythonSetup {
             config,
             downloader,
             runs.workspaces().spool().clone(),
+            runs.python_progress().clone(),
         ));
         let provider = Provider::new(Arc::clone(&sources));
         runs.workspaces().enable_python(provider.clone());
@@ -193,11 +196,17 @@ impl PythonSetup {
         if store.usable(name, engine)?.is_some() {
             return Ok(());
         }
+        let waiting = self
+            .sources
+            .progress
+            .begin(None, "Waiting for another node to set up Python");
         wait_for_upgrades(store).await;
         claims::announce(&store.cluster, name, Some(Queue::First)).await?;
         if !wait_for_turn(store, Queue::First, name, engine).await? {
             return Ok(());
         }
+        drop(waiting);
+        let _step = self.sources.progress.begin(None, LOADING_STEP);
         let version = store.version(name);
         let workers = store.sessions.current_workers().await?;
         let stored = store.distributions(previous).await;
@@ -216,6 +225,10 @@ impl PythonSetup {
     }
 
     pub(crate) async fn publish(&self, templates: Vec<Distribution>) -> Result<Arc<Supply>, Error> {
+        let _step = self
+            .sources
+            .progress
+            .begin(None, "Obtaining the Python packages");
         let supply = Supply::assemble(&self.sources, templates).await?;
         Ok(self.provider.publish(supply))
     }

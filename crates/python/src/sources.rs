@@ -11,6 +11,7 @@ use common::caller::Owner;
 use common::config::PythonConfig;
 use common::util::hex;
 use runs::packages::{Cache, DownloadError, Downloader, PackageFiles, SharedId, SharedPackages};
+use runs::run::PythonProgress;
 use runs::workspace::{PackSpool, SpooledPack};
 use sha2::{Digest as _, Sha256};
 use storage::BlobId;
@@ -30,6 +31,7 @@ pub struct Sources {
     pub config: PythonConfig,
     pub downloader: Downloader,
     pub spool: PackSpool,
+    pub progress: PythonProgress,
     /// The wheels of the second template, which code gets without a download.
     pub preloaded_wheels: watch::Sender<Vec<Wheel>>,
     pages: Cache<Page>,
@@ -66,12 +68,18 @@ pub struct Page {
 }
 
 impl Sources {
-    pub fn new(config: PythonConfig, downloader: Downloader, spool: PackSpool) -> Self {
+    pub fn new(
+        config: PythonConfig,
+        downloader: Downloader,
+        spool: PackSpool,
+        progress: PythonProgress,
+    ) -> Self {
         let cache_bytes_max = config.downloads.cache_bytes_max;
         Self {
             config,
             downloader,
             spool,
+            progress,
             preloaded_wheels: watch::Sender::default(),
             pages: Cache::new(cache_bytes_max / 16),
             wheels: Cache::new(cache_bytes_max / 2),
@@ -265,6 +273,11 @@ impl Sources {
 
     async fn download(&self, owner: &Owner, candidate: &Candidate) -> Result<Vec<u8>, Error> {
         let file = &candidate.file_name;
+        let name = file.split('-').next().unwrap_or(file);
+        let _step = self.progress.begin(
+            Some(owner),
+            format!("Downloading {name} {}", candidate.version),
+        );
         let contents = match (&self.config.index, &candidate.url) {
             (Some(index), Some(url)) => {
                 self.downloader

@@ -35,6 +35,7 @@ use super::exit::is_stdout_closed;
 use super::host_files::HostFiles;
 use super::local_args::LocalArgs;
 use super::project::is_unfinished;
+use super::python_status;
 use super::run_options::RunOptionArgs;
 use super::run_stream::{ACCEPT_EVENTS, RunPrinter, repeat_header};
 use super::server::DEFAULT_URL;
@@ -255,13 +256,18 @@ impl Repl {
         let printer = RunPrinter::new(!self.args.json);
         let execution_id = printer.execution_id();
         let cancelled = CancellationToken::new();
+        let current_step = || async {
+            python_status::step_in(&self.client.send_once("/api/me", None).await.ok()?.body)
+        };
+        let run = Box::pin(self.send_run(request, printer, &cancelled));
+        let is_python = self.language == ReplLanguage::Python;
         let json = tokio::select! {
             biased;
             interrupted = self.cancel_on_interrupt(execution_id, &cancelled) => {
                 interrupted?;
                 bail!(STOPPED_WAITING)
             }
-            json = self.send_run(request, printer, &cancelled) => json?,
+            json = python_status::showing(is_python, current_step, run) => json?,
         };
         let source = RunSource {
             code: Some(code.to_owned()),

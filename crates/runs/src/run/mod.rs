@@ -15,7 +15,7 @@
 //! * `routing_state`, `request_wire`: what accompanies a request between nodes, and their serialized form.
 //! * `cleanup`: warnings about `finally` blocks and disposals that could not run.
 //! * `python`: the limits and preconditions of Python runs; `python_build`: the run that builds their template.
-//! * `local_template`: the Python template of a process without sessions.
+//! * `local_template`: the Python template of a process without sessions; `python_progress`: what its runs wait for.
 //! * `connections`: TCP connections, and their passage from one execution to the next.
 //! * `erase`: removes the executions of an erased owner, session or task.
 //! * `program`: durable programs; `commands`: shell commands; `fuzzing`: entry points for the fuzz targets.
@@ -54,6 +54,7 @@ mod parse;
 pub mod program;
 mod python;
 mod python_build;
+mod python_progress;
 mod record;
 mod registry;
 mod replay_packs;
@@ -93,6 +94,7 @@ pub use outcome::with_commit_hint;
 pub use output::{OutputPage, OutputQuery, prefix as level_prefix};
 pub use python::python_defaults;
 pub use python::{PYTHON_PRELOAD_CODE, PYTHON_SETUP_CODE};
+pub use python_progress::{ProgressStep, PythonProgress};
 pub(crate) use reply::RunInputs;
 pub use reply::StoredReply;
 pub use request_wire::RequestWire;

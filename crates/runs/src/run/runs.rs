@@ -26,6 +26,7 @@ use super::handover::Redirects;
 use super::limits::Limits;
 use super::local_template::LocalTemplates;
 use super::output::Cursor;
+use super::python_progress::PythonProgress;
 use super::record::{ExecutionEnd, ExecutionRecord};
 use super::registry::Registry;
 use super::{
@@ -52,6 +53,7 @@ pub(super) struct Inner {
     pub(super) feature_providers: FeatureProviders,
     /// Set if the node runs shell commands.
     pub(super) commands: OnceLock<Arc<Commands>>,
+    pub(super) python_progress: PythonProgress,
     /// Empty on a node with sessions.
     pub(super) local_templates: watch::Sender<LocalTemplates>,
     pub(super) second_template_load: DeferredLoad,
@@ -122,6 +124,7 @@ impl Runs {
             workers,
             config,
             commands: OnceLock::new(),
+            python_progress: PythonProgress::default(),
             local_templates: watch::Sender::default(),
             second_template_load: DeferredLoad::default(),
             grants: OnceLock::new(),

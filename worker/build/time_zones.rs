@@ -83,7 +83,10 @@ pub fn package() -> Vec<u8> {
     let names_offset = 20;
     let data_offset = (names_offset + names.concat().len()).next_multiple_of(16);
     let second_item = [names_offset + names[0].len(), data_offset + resource.len()];
-    for field in [2, names_offset, data_offset].into_iter().chain(second_item) {
+    for field in [2, names_offset, data_offset]
+        .into_iter()
+        .chain(second_item)
+    {
         package.extend((field as u32).to_le_bytes());
     }
     package.extend(names.concat().bytes());

@@ -11,8 +11,8 @@
 //! * `bytecode`: compiles each wheel's modules once, for all sessions.
 //! * `glue_files`: embeds `glue/`, which runs in the worker; `time_zones`: the database that comes with it.
 
-mod bytecode;
 mod builder;
+mod bytecode;
 mod cache;
 mod demands;
 mod distribution;

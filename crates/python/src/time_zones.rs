@@ -73,9 +73,15 @@ fn expand(name: &str, compact: &[u8]) -> Vec<u8> {
     }
     times.extend(last_regular);
 
-    let (early, rest) = times.split_at(times.partition_point(|time| time.as_second() < i32::MIN.into()));
-    let start = early.last().map(|_| Timestamp::constant(i32::MIN.into(), 0));
-    let rest = rest.iter().copied().filter(|&time| !is_beyond_32_bits(time));
+    let (early, rest) =
+        times.split_at(times.partition_point(|time| time.as_second() < i32::MIN.into()));
+    let start = early
+        .last()
+        .map(|_| Timestamp::constant(i32::MIN.into(), 0));
+    let rest = rest
+        .iter()
+        .copied()
+        .filter(|&time| !is_beyond_32_bits(time));
     let short_times: Vec<_> = start.into_iter().chain(rest).collect();
     let mut file = block(&zone, &short_times, 4);
     file.extend(block(&zone, &times, 8));

@@ -13,8 +13,8 @@ use supervisor::BlockingResult;
 use tcp::ConnectionTable;
 use worker_protocol::Operation;
 
-pub(super) use self::keeper::{ConnectionKeeper, Deposit, Holder};
 use self::keeper::Rival;
+pub(super) use self::keeper::{ConnectionKeeper, Deposit, Holder};
 use super::runs::Inner;
 use super::{RunFeatures, RunScope};
 

@@ -41,7 +41,8 @@ def test_postgres_js_cancels_a_query():
 def test_node_redis_reconnects_without_an_error_listener():
     node = nodes.javascript_node()
     session = node.new_session()
-    code = 'import { createClient } from "npm:@redis/client@5.8.0"; const redis = await createClient({ url: process.env.REDIS_URL }).connect(); 0'
+    code = """import { createClient } from "npm:@redis/client@5.8.0";
+        const redis = await createClient({ url: process.env.REDIS_URL }).connect(); 0"""
     node.client.result(code, session=session)
     fork = node.client.call("/api/sessions", {"from": session})["name"]
     assert node.client.result("await redis.incr(input)", session=fork, input=unique()) == 1

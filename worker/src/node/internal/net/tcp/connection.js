@@ -361,8 +361,9 @@ class TcpConnection {
       this.#inFlight = next;
       this.#isHandshaking = next.startsWith('{"tls"');
     } else {
-      this.#inFlight = next.take(PIECE_BYTES_MAX);
-      if (!isHeartbeat(this.#inFlight)) this.isUnanswered = this.isUsed = true;
+      const bytes = next.take(PIECE_BYTES_MAX);
+      this.#inFlight = bytes;
+      if (!isHeartbeat(bytes)) this.isUnanswered = this.isUsed = true;
     }
     if (typeof next === "string" || next.length === 0) this.#outbox.shift();
     this.#isWanted = false;

@@ -210,7 +210,8 @@ class Benchmark(contextlib.ExitStack):
         with contextlib.ExitStack() as stack:
             nodes = {build: stack.enter_context(self._python_node(build, "--stateless")) for build in self._nodes}
             for node in nodes.values():
-                cost_ms(node, ["1"])
+                cost_ms(node, cells)
+                wait_for_rest(node, BACKGROUND_BUILD_WINDOW_SECS)
 
             def measure() -> list[Round]:
                 kernel_ms, results = self._in_new_kernel(cells)

@@ -354,7 +354,11 @@ mod tests {
         for position in 0..intact.len() {
             let mut altered = intact.clone();
             altered[position] ^= 1;
-            for bytes in [&altered, &intact[..position], &[&intact[..], b"x"].concat()] {
+            for bytes in [
+                &altered[..],
+                &intact[..position],
+                &[&intact[..], b"x"].concat(),
+            ] {
                 fs::write(&path, bytes).unwrap();
                 assert!(
                     matches!(read_file(&path, entry.key), Err(Rejection::Damaged)),

@@ -117,12 +117,12 @@ class Bytecode(unittest.TestCase):
         self.assertEqual(self.client.result("from shop import left, right\n[left.VALUE, right.VALUE]"), ["plumless", "buckeroo"])
 
     def test_bytecode_comes_from_the_wheel_and_not_from_a_run(self):
-        publish(self.source, "shop_edited", {"__init__.py": "VALUE = 'published'"})
+        publish(self.source, "shop_edited", {"__init__.py": "VALUE = 'published'", "untouched.py": "pass"})
         code = """
 %pip install shop-edited
 import importlib.util, pathlib, _mcp_v8_core
 pathlib.Path(importlib.util.find_spec("shop_edited").origin).write_text("VALUE = 'edited'")
-import shop_edited
+import shop_edited.untouched
 _mcp_v8_core.submit_bytecode(1024, 64)"""
         self.assertIn("only the node compiles packages", self.client.error(code)["message"])
         await_bytecode(self.node, "shop_edited-1")

@@ -176,6 +176,7 @@ class SecondTemplateTest(unittest.TestCase):
         with PythonNode(f"--engine-file={engine}", "--timeout-secs-max=1800", source=self.source, is_prepared=False) as node:
             node.timeout_secs *= 10
             node.environment["MCP_V8_URL"] = node.url
+            node.cli("admin", "engines", "add", export, "--directory-path", node.data)
             node.cli("session", "import", export, "copy")
             old_engine = node.client.call("/api/sessions/copy")["engine"]
             node.cli("session", "migrate", "copy")

@@ -62,6 +62,20 @@ impl RunConnections {
         }
     }
 
+    /// The connections of a run without network access.
+    #[cfg(test)]
+    pub fn closed() -> Self {
+        static EGRESS: std::sync::LazyLock<egress::Egress> =
+            std::sync::LazyLock::new(|| egress::Egress::new(&Default::default()).unwrap());
+        let policy = EGRESS.policy(std::iter::empty()).unwrap();
+        Self {
+            table: Arc::new(ConnectionTable::new(EGRESS.clone(), policy)),
+            keeper: ConnectionKeeper::new(None, EGRESS.limits().tcp_idle),
+            owner: Owner::default(),
+            predecessor: Mutex::default(),
+        }
+    }
+
     /// Answers a blocking call. The first one takes over what was kept, so a run that is not committed closes it.
     pub async fn answer(&self, request: &str) -> BlockingResult {
         let predecessor = self

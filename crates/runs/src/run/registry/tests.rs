@@ -65,6 +65,7 @@ impl Fixture {
                     limits: Limits::largest(&RunConfig::default()),
                     calls: CallMode::Repeated(StoredJournal::default()),
                     commands: Default::default(),
+                    connections: crate::run::connections::RunConnections::closed(),
                     call_log: Arc::default(),
                     features_json: String::new(),
                     cleanup: Default::default(),

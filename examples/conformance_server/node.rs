@@ -53,7 +53,7 @@ pub async fn start(config: Arc<Config>, directory: &Path) -> anyhow::Result<(Ser
     generous.limits.output_bytes.max = ACCEPTED_OUTPUT_BYTES;
     let (own, life) = (Some(cluster.clone()), cluster.incarnation());
     let generous = Runs::start(
-        workers.clone(),
+        (workers.clone(), services.executions.runs().memory().clone()),
         egress.clone(),
         services.executions.runs().workspaces().clone(),
         generous,

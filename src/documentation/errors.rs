@@ -91,7 +91,7 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::ArrayBufferLimit => "Raise `array_buffer_mb`.",
         ErrorCode::MemoryLimit => "Raise `memory_mb`.",
         ErrorCode::SystemMemory => {
-            "Retry; if this happens often, give the node more memory or lower `--runs-max`."
+            "The node [could not repeat the run](operating.md#when-memory-is-short). Check its effects and retry, or give the node more memory."
         }
         ErrorCode::Timeout => {
             "Raise `timeout_ms`; use a [task](tasks.md) for work that outlasts a connection."

@@ -335,7 +335,7 @@ fn warn_of_memory_risks(config: &Config) {
         tracing::warn!(
             runs_mb,
             safe_mb,
-            "runs that reach their memory limits can trigger the kernel's OOM killer; lower --runs-max or --memory-mb"
+            "runs that reach their memory limits will not all fit, and some will be stopped; lower --runs-max or --memory-mb"
         );
     }
     if machine.memory_from == MemorySource::Machine

@@ -89,6 +89,8 @@ class Process:
     process: subprocess.Popen[bytes]
     timeout_secs: float = TIMEOUT_SECS
     has_own_session = False
+    # A command that prepares the process and then executes its arguments.
+    launcher: Sequence[Argument] = ()
 
     def __init__(
         self, program: Argument, *flags: Argument, name: str = "", directory: Path | None = None, environment: Environment | None = None
@@ -131,7 +133,7 @@ class Process:
     def _spawn(self) -> subprocess.Popen[bytes]:
         with (self.directory / "stdout").open("wb") as stdout, (self.directory / "stderr").open("ab") as stderr:
             return subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", self.program, *self.flags],
+                ["setpriv", "--pdeathsig", "KILL", *self.launcher, self.program, *self.flags],
                 cwd=self.directory,
                 env=self.environment,
                 stdin=subprocess.DEVNULL,

@@ -6,12 +6,14 @@
 //! * `erasure`: erases an owner, a session or a task from all nodes and the bucket; `cache_eraser`: from this node's
 //!   executions, processes and caches.
 //! * `migration`: moves an engine's sessions to this node's engine by replaying them.
+//! * `memory_advice`: says when the node has too little memory.
 //! * `id_prefix`: expands abbreviated task and agent ids.
 
 pub mod access;
 pub mod cache_eraser;
 pub mod erasure;
 pub mod id_prefix;
+mod memory_advice;
 pub mod migration;
 mod services;
 

@@ -30,6 +30,7 @@ use stored_data::blobs::Blobs;
 use stored_data::engines::Engines;
 use stored_data::quotas::Quotas;
 use stored_data::quotas::holdings::Holdings;
+use supervisor::memory_budget::MemoryBudget;
 use supervisor::{Options, Workers};
 use tasks::Tasks;
 use tasks::approvals::Approvals;
@@ -188,6 +189,7 @@ impl Services {
             cluster.clone(),
             blobs.clone(),
         );
+        let memory = MemoryBudget::start(config.run.memory);
         let sessions = match config.sessions.off {
             true => None,
             false => Some(Sessions::new(
@@ -196,7 +198,7 @@ impl Services {
                 blobs.clone(),
                 quotas.clone(),
                 &config,
-                runs::run::largest_limits(&config.run),
+                (runs::run::largest_limits(&config.run), memory.clone()),
                 directory.join("restore"),
             )?),
         };
@@ -229,7 +231,7 @@ impl Services {
             grants.sync_server_access(directory)?;
         }
         let runs = Runs::start(
-            workers.clone(),
+            (workers.clone(), memory),
             egress.clone(),
             workspaces,
             run,

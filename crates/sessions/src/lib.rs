@@ -14,6 +14,7 @@
 //!
 //! * `warm`: the pool of warm processes; `eviction`: the order in which they and other cached heaps are evicted.
 //! * `usage`, `zygote_memory`: their resource usage; `system_limits`: how many the operating system allows.
+//! * `memory_pressure`: evicts them when the node's memory budget asks for it.
 //! * `heap_reuse`: detects the heaps that many runs start from.
 //! * `template_heaps`: starts sessions from templates; `template_pool`: the processes of templates in use.
 //! * `template_layer`: a template's run as a value, which can be built and kept outside a cluster.
@@ -45,6 +46,7 @@ mod heap_reuse;
 mod history;
 mod identity;
 mod lock;
+mod memory_pressure;
 mod metrics;
 mod names;
 mod ownership;
@@ -78,6 +80,7 @@ use stored_data::blobs::Blobs;
 use stored_data::engines::Engines;
 use stored_data::history_packs::PackCache;
 use stored_data::quotas::Quotas;
+use supervisor::memory_budget::MemoryBudget;
 use supervisor::session::StateLimits;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -140,6 +143,7 @@ struct Inner {
     memory_ceiling_bytes: u64,
     /// Directory in which images are assembled.
     scratch: PathBuf,
+    memory: MemoryBudget,
     restore_budget: RestoreBudget,
     warm: WarmPool,
     templates: TemplatePool,
@@ -182,7 +186,7 @@ impl Sessions {
         blobs: Blobs,
         quotas: Quotas,
         node_config: &Config,
-        inspection_limits: supervisor::RunLimits,
+        (inspection_limits, memory): (supervisor::RunLimits, MemoryBudget),
         scratch: PathBuf,
     ) -> std::io::Result<Self> {
         std::fs::create_dir_all(&scratch)?;
@@ -210,7 +214,8 @@ impl Sessions {
                 cluster.clone(),
                 metrics.clone(),
             ),
-            restore_budget: RestoreBudget::new(config.memory_bytes),
+            restore_budget: RestoreBudget::new(config.memory_bytes, memory.clone()),
+            memory,
             templates: TemplatePool::new(config.templates.clone(), metrics.templates.clone()),
             python_template: watch::Sender::new(match run.python {
                 Some(_) => PythonTemplate::Building,
@@ -244,7 +249,8 @@ impl Sessions {
         restore::renewals::Renewals::start(&inner);
         TemplatePool::start(&inner);
         let deleted = inner.cluster.state().subscribe_session_deletions();
-        let loops = futures::future::join3(
+        let loops = futures::future::join4(
+            memory_pressure::run(Arc::downgrade(&inner), inner.memory.watch_shortfall()),
             stopped_engines::run(
                 Arc::downgrade(&inner),
                 inner.cluster.state().watch_engines(),

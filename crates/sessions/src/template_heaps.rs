@@ -327,10 +327,11 @@ impl Inner {
 
     /// Leaves an idle process of `heap` among the warm ones, and returns what the heap adds to the base image.
     async fn keep_warm(&self, heap: HeapId) -> Result<u64, Error> {
-        let process = match self.warm.take_branch(&heap) {
+        let mut process = match self.warm.take_branch(&heap) {
             Some(process) => process,
             None => self.open(None, Some(heap)).await?,
         };
+        process.template_heap = Some(heap);
         let bytes = process.session.added_bytes();
         self.warm.put_branch(heap, process);
         self.evict_excess(0);

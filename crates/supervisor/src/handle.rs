@@ -18,9 +18,10 @@ use super::run::{self, ChannelOutcome, Collection};
 use super::session::{CaptureThread, SharedBase};
 use super::zygote::Zygote;
 use super::{
-    Engine, Error, FinishedRun, OomCause, Options, Outcome, ProbeOutcome, RunHost, RunRequest,
-    SandboxReport, StartError, Stats,
+    Engine, Error, FinishedRun, OomCause, Options, Outcome, ProbeOutcome, RunHost, RunLimits,
+    RunRequest, SandboxReport, StartError, Stats,
 };
+use crate::memory_budget::{MemoryClaim, Repeat};
 use crate::process::child::Child;
 use crate::process::memory;
 use crate::process::memory::OomKills;
@@ -157,6 +158,26 @@ impl Workers {
     ) -> Result<FinishedRun, Error> {
         let limits = request.limits;
         let frame = run::frame(request);
+        loop {
+            let mut ended = self.run_once(pool, &frame, &limits, host, &cancel).await?;
+            if let Some(repeat) = Repeat::after(&ended.outcome, host) {
+                if Box::pin(repeat.wait(&cancel)).await {
+                    continue;
+                }
+                ended.outcome = Outcome::Cancelled;
+            }
+            return Ok(ended);
+        }
+    }
+
+    async fn run_once(
+        &self,
+        pool: &Arc<ForkPool>,
+        frame: &ToWorker,
+        limits: &RunLimits,
+        host: &dyn RunHost,
+        cancel: &CancellationToken,
+    ) -> Result<FinishedRun, Error> {
         for _ in 0..ATTEMPTS_MAX {
             let mut lease = tokio::select! {
                 lease = self.lease(pool) => lease?,
@@ -173,14 +194,15 @@ impl Workers {
             monitor.priority.set(host.report_cpu_time(Duration::ZERO));
             let channel_outcome = run::drive(
                 lease.child(),
-                &frame,
-                &limits,
+                frame,
+                limits,
                 &mut monitor,
                 &mut Collection::default(),
                 host,
-                &cancel,
+                cancel,
             )
             .await;
+            let is_stopped = host.memory().is_some_and(MemoryClaim::detach);
             let process = lease.child().process();
             if let ChannelOutcome::Outcome(Outcome::Done(done)) = &channel_outcome {
                 pool.record_run_size(done.is_large);
@@ -190,6 +212,8 @@ impl Workers {
             // The CPU time of a dead process is available until it is reaped.
             let cpu = process.cpu_time();
             let outcome = match channel_outcome {
+                ChannelOutcome::Outcome(outcome @ Outcome::Done(_)) => outcome,
+                _ if is_stopped => Outcome::OutOfMemory(OomCause::System),
                 ChannelOutcome::Outcome(outcome) => outcome,
                 ChannelOutcome::Gone { unsent: true } => continue,
                 ChannelOutcome::Gone { unsent: false } => self.cause_of_death(lease.ended().await),
@@ -278,14 +302,22 @@ impl Workers {
             Exit::Signal(signal) => Some(signal),
             Exit::Code(_) | Exit::Unknown => None,
         };
-        if signal == Some(SIGKILL) && self.inner.oom_kills.take_one() {
-            warn!("a run was killed by the kernel's OOM killer");
+        if signal == Some(SIGKILL) && self.take_oom_kill() {
             return Outcome::OutOfMemory(OomCause::System);
         }
         Outcome::Crashed {
             signal,
             message: None,
         }
+    }
+
+    /// Attributes a kill by the kernel's OOM killer to a run that has lost its process, if there has been one.
+    pub(super) fn take_oom_kill(&self) -> bool {
+        let is_killed = self.inner.oom_kills.take_one();
+        if is_killed {
+            warn!("a run was killed by the kernel's OOM killer");
+        }
+        is_killed
     }
 
     /// The sandbox state that the first zygote reported.

@@ -11,6 +11,7 @@ use worker_protocol::{
 };
 
 use super::SchedulingClass;
+use crate::memory_budget::MemoryClaim;
 
 /// The host services available to a run. Methods take `&self`, so one request does not wait for an earlier one.
 pub trait RunHost: Sync {
@@ -31,6 +32,19 @@ pub trait RunHost: Sync {
     /// Whether the code has made a call outside its sandbox. Such a run is never retried automatically, because its
     /// side effects would happen twice.
     fn called_out(&self) -> bool;
+
+    /// The run's share of the node's memory. A run without one is never paused or stopped for lack of memory.
+    fn memory(&self) -> Option<&MemoryClaim> {
+        None
+    }
+
+    /// Whether the run has changed and consumed nothing outside its process, so that it could start again.
+    fn may_repeat(&self) -> bool {
+        false
+    }
+
+    /// Reports that the code starts again, after it was stopped and has waited this long for memory.
+    fn restart(&self, _waited: Duration) {}
 
     /// Creates the run's call handler on its first call. The handler is dropped when the run ends, which cancels all
     /// open calls. It sends the worker only the data that the worker has requested.

@@ -11,6 +11,7 @@
 //! * `process::priority`: CPU scheduling of workers and node threads.
 //! * `host`: the host interface available to a run; `call_router`: routes host calls and their replies.
 //! * [`kernel`]: checks at startup for the kernel features that supervision needs.
+//! * [`memory_budget`]: keeps the node and all its processes within its memory.
 //! * `reply_queue`: bounds the replies that a worker has not read.
 //! * `run`: drives a run from request frame to outcome, and enforces its deadline.
 //! * `run_monitor`: enforces a run's memory limit; `cpu_alarm` and `ticker`: notice that a waiting run has resumed.
@@ -27,6 +28,7 @@ mod frame_reader;
 mod handle;
 mod host;
 pub mod kernel;
+pub mod memory_budget;
 pub mod namespaces;
 mod process;
 mod reply_queue;

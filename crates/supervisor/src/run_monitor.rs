@@ -10,6 +10,7 @@ use rustix::process::Pid;
 use tokio::time::Instant;
 
 use crate::cpu_alarm::CpuAlarm;
+use crate::memory_budget::MemoryUsage;
 use crate::process::memory::{MemoryEstimator, MemoryMonitor};
 use crate::process::priority::Priority;
 use crate::process::{CpuClock, Process, cpu_time, proc_file, tracked};
@@ -98,6 +99,19 @@ impl RunMonitor {
                 checked_cpu.replace(used) != Some(used) || used.is_zero() || *HAS_TICKLESS_CPUS;
             if has_run && memory.is_over(memory_bytes_max) {
                 return Outcome::OutOfMemory(OomCause::Memory);
+            }
+            if has_run && let Some(claim) = host.memory() {
+                let bytes = if self.checks_group {
+                    memory.faulted_bytes()
+                } else {
+                    memory.anonymous_bytes()
+                };
+                let usage = MemoryUsage {
+                    bytes,
+                    bytes_max: memory_bytes_max,
+                    may_repeat: host.may_repeat(),
+                };
+                claim.report_worker(usage, self.pid);
             }
             if self.checks_group && process_group::has_untracked(self.pid).unwrap_or(false) {
                 return Outcome::Crashed {

@@ -122,7 +122,7 @@ pub enum OomCause {
     Heap,
     /// The limit on private memory, which the node enforces.
     Memory,
-    /// System memory or address space. Under memory pressure the kernel kills runs first.
+    /// The node's memory or the address space. The node's memory budget stopped the run, or the kernel did.
     System,
 }
 

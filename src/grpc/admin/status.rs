@@ -31,6 +31,7 @@ pub(super) async fn node_status(services: &Services) -> Reply<NodeStatusReply> {
     reply.audit_unavailable = services.audit.as_ref().is_some_and(Audit::refuses_requests);
     let audit_warning = services.audit.as_ref().and_then(Audit::warning);
     reply.warnings.extend(audit_warning.map(str::to_owned));
+    reply.warnings.extend(services.memory_warnings());
     reply.blobs = Some(services.blobs.health().await);
     reply.backups = services.backups.health().await;
     reply.engine_notices = services.engines.notices();

@@ -116,10 +116,20 @@ impl Cgroup {
     pub fn exceeded(&self, limits: &CommandLimits) -> Option<LimitExceeded> {
         if self.counter("memory.events", "oom_kill") > 0 {
             let max_bytes = limits.memory_bytes;
-            return Some(LimitExceeded::Memory { max_bytes });
+            // `oom` counts only the times that this cgroup's own limit was reached.
+            return Some(if self.counter("memory.events", "oom") > 0 {
+                LimitExceeded::Memory { max_bytes }
+            } else {
+                LimitExceeded::NodeMemory
+            });
         }
         let max = limits.processes;
         (self.counter("pids.events", "max") > 0).then_some(LimitExceeded::Processes { max })
+    }
+
+    /// The memory that only the end of the processes frees.
+    pub fn memory_bytes(&self) -> u64 {
+        self.counter("memory.stat", "anon") + self.counter("memory.stat", "shmem")
     }
 
     /// The switch that pauses all processes of this cgroup.

@@ -5,6 +5,7 @@
 //! * `temporary`: `/tmp` and the home directory. `package_managers`: defaults for npm and its relatives.
 //! * `watchdog`, built on `cgroup`, `processes` and `disk`: the limits.
 //! * `kept`: a sandbox that outlives its commands.
+//! * `node_memory`: a command's entry in the node's memory budget.
 //! * `proxy`: the only way out of the network namespace. `network_meter`: the attempts that bypass it.
 //! * `tcp_ports`: the proxy's listeners for `tcp://` entries.
 //! * `verify`: the attempts of `mcp-v8 sandbox`. `toolchains`: the survey of `mcp-v8 doctor`.
@@ -17,6 +18,7 @@ mod kept;
 mod launch;
 mod layout;
 mod network_meter;
+mod node_memory;
 mod package_managers;
 mod processes;
 mod proxy;

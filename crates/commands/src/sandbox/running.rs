@@ -20,9 +20,10 @@ use super::disk::DiskMeter;
 use super::error::SpawnError;
 use super::launch::{self, InitStreams, Launched, Streams};
 use super::network_meter::{NetworkFailures, NetworkMeter};
+use super::node_memory::CommandMemory;
 use super::processes::ProcessTable;
 use super::proxy::Proxy;
-use super::types::{CommandSpec, Exit, Finished};
+use super::types::{CommandSpec, Exit, Finished, LimitExceeded};
 use super::watchdog::{PERIOD, Watchdog};
 
 /// How often the thread checks whether bubblewrap has executed the command. An exit wakes it immediately.
@@ -307,7 +308,7 @@ fn supervise(
         // If the caller has given up, dropping the handles kills the command.
         drop(sender.send(Ok(handles)));
     }
-    let exit = control.watch(&mut watchdog);
+    let exit = control.watch(&mut watchdog, CommandMemory::new(spec, is_kept));
     if spec.persistent_root.is_none() {
         control
             .discarded_paths
@@ -347,16 +348,28 @@ impl Control {
     }
 
     /// Enforces the limits until the command has ended, and reaps it.
-    fn watch(&self, watchdog: &mut Watchdog<'_>) -> Exit {
+    fn watch(
+        self: &Arc<Self>,
+        watchdog: &mut Watchdog<'_>,
+        mut memory: Option<CommandMemory>,
+    ) -> Exit {
         let mut exceeded = None;
         while exceeded.is_none() && !self.exits_within(PERIOD) {
             exceeded = watchdog.check();
+            if let Some(memory) = &mut memory
+                && memory.check(watchdog.memory(), self)
+            {
+                exceeded.get_or_insert(LimitExceeded::NodeMemory);
+            }
             self.publish_cpu_time(watchdog);
         }
         // Unless a limit was exceeded, they have all exited.
         self.kill();
         let code = self.init.wait();
-        let exceeded = exceeded.or_else(|| watchdog.check_finally());
+        let is_node_short = memory.is_some_and(CommandMemory::finish);
+        let exceeded = exceeded
+            .or_else(|| watchdog.check_finally())
+            .or(is_node_short.then_some(LimitExceeded::NodeMemory));
         self.publish_cpu_time(watchdog);
         match (exceeded, code) {
             (Some(limit), _) => Exit::Limit(limit),

@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::caller::Owner;
 use egress::{Failure, TaskLease};
 use futures::future::BoxFuture;
+use supervisor::memory_budget::MemoryBudget;
 
 /// Where a command sees the session's files.
 pub const WORKSPACE: &str = "/workspace";
@@ -49,6 +51,8 @@ pub struct CommandSpec {
     pub before_connect: Option<BeforeConnect>,
     /// The command starts, and the proxy forwards its data, only while this is held.
     pub lease: TaskLease,
+    /// The budget that may stop the command when the node runs out of memory, and the command's owner.
+    pub memory: Option<(MemoryBudget, Owner)>,
 }
 
 impl CommandSpec {
@@ -71,6 +75,7 @@ impl CommandSpec {
             host_lists: Vec::new(),
             before_connect: None,
             lease: TaskLease::default(),
+            memory: None,
         }
     }
 }
@@ -120,6 +125,11 @@ pub enum LimitExceeded {
         /// The limit.
         max_bytes: u64,
     },
+    /// The node ran out of memory while the command was within its own limit.
+    #[error(
+        "the command was stopped because the node ran out of memory; retry later, or give the node more memory"
+    )]
+    NodeMemory,
     /// The command had too many processes and threads.
     #[error(
         "the command started more than {max} processes and threads (`processes` of [commands])"

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use common::config::CommandLimits;
 use rustix::fs::{fstat, fstatvfs};
+use supervisor::memory_budget::MemoryUsage;
 
 use super::BUBBLEWRAP_PROCESSES;
 use super::cgroup::Cgroup;
@@ -35,6 +36,8 @@ pub(super) struct Watchdog<'a> {
     unlinked_memory_bytes: u64,
     cpu_time: Duration,
     checked_at: Instant,
+    /// The resident memory at the last check.
+    memory_bytes: u64,
 }
 
 impl<'a> Watchdog<'a> {
@@ -57,6 +60,7 @@ impl<'a> Watchdog<'a> {
             unlinked_memory_bytes: 0,
             cpu_time: Duration::ZERO,
             checked_at: now,
+            memory_bytes: 0,
         }
     }
 
@@ -65,12 +69,22 @@ impl<'a> Watchdog<'a> {
         self.cpu_time
     }
 
+    /// The memory of the command's processes at the last check, and its limit.
+    pub fn memory(&self) -> MemoryUsage {
+        MemoryUsage {
+            bytes: self.memory_bytes,
+            bytes_max: self.limits.memory_bytes,
+            may_repeat: false,
+        }
+    }
+
     /// Checks a running command.
     pub fn check(&mut self) -> Option<LimitExceeded> {
         self.checked_at = Instant::now();
         let exceeded = match self.cgroup {
             Some(cgroup) => {
                 self.cpu_time = cgroup.cpu_time();
+                self.memory_bytes = cgroup.memory_bytes();
                 cgroup.exceeded(self.limits)
             }
             None => self.check_processes(&self.processes.usage()),
@@ -103,6 +117,7 @@ impl<'a> Watchdog<'a> {
 
     fn check_processes(&mut self, usage: &Usage) -> Option<LimitExceeded> {
         self.cpu_time = self.cpu_time.max(usage.cpu_time);
+        self.memory_bytes = usage.resident_bytes + self.unlinked_memory_bytes;
         let max = self.limits.processes;
         if usage.threads > max + BUBBLEWRAP_PROCESSES {
             return Some(LimitExceeded::Processes { max });

@@ -15,6 +15,9 @@ use crate::caller::Role;
 
 /// The user and group `nobody`.
 const NOBODY: u32 = 65_534;
+/// The default memory limit of a command, and the least to which a small node lowers it, in MiB.
+const DEFAULT_MEMORY_MB: u64 = 2048;
+const DEFAULT_MEMORY_MB_MIN: u64 = 96;
 const DAY_SECS: u64 = 86_400;
 const TEBIBYTE_MB: u64 = 1 << 20;
 
@@ -46,7 +49,7 @@ pub struct CommandsTable {
     timeout_secs: Option<u64>,
     /// Maximum time limit that a request may set. Default: 3600.
     timeout_secs_max: Option<u64>,
-    /// Maximum memory of a command's processes, in MiB. Default: 2048.
+    /// Maximum memory of a command's processes, in MiB. Default: 2048, or less on a small node.
     memory_mb: Option<u64>,
     /// Maximum processes and threads of a command. Default: 512.
     processes: Option<u64>,
@@ -202,8 +205,12 @@ impl CommandsConfig {
         settings: &Settings,
         workspace: &WorkspaceConfig,
         secrets: &[SecretConfig],
+        spare_memory_mb: u64,
     ) -> Result<Option<Self>, CommandsError> {
-        let table = settings.commands.clone().unwrap_or_default();
+        let mut table = settings.commands.clone().unwrap_or_default();
+        table
+            .memory_mb
+            .get_or_insert(spare_memory_mb.clamp(DEFAULT_MEMORY_MB_MIN, DEFAULT_MEMORY_MB));
         let mut config = table.with_flags(settings, workspace)?.validate(workspace)?;
         let secret_files = secrets.iter().filter_map(|secret| match &secret.source {
             SecretSource::File(path) => Some(path),
@@ -331,7 +338,7 @@ impl CommandsTable {
             background_idle: Duration::from_secs(background_secs),
             background_sessions: background_sessions as usize,
             limits: CommandLimits {
-                memory_bytes: bytes("memory-mb", self.memory_mb, 2048, 16)?,
+                memory_bytes: bytes("memory-mb", self.memory_mb, DEFAULT_MEMORY_MB, 16)?,
                 processes: in_range("processes", self.processes.unwrap_or(512), 4, 1 << 20)?,
                 disk_bytes: bytes("disk-mb", self.disk_mb, disk_mb, 1)?,
                 tmp_bytes: bytes("tmp-mb", self.tmp_mb, 1024, 1)?,
@@ -422,8 +429,30 @@ mod tests {
     use super::*;
 
     fn load(text: &str) -> Result<Option<CommandsConfig>, CommandsError> {
+        load_with_memory(text, u64::MAX)
+    }
+
+    fn load_with_memory(
+        text: &str,
+        spare_memory_mb: u64,
+    ) -> Result<Option<CommandsConfig>, CommandsError> {
         let settings: Settings = toml::from_str(text).expect(text);
-        CommandsConfig::new(&settings, &WorkspaceConfig::new(&settings).unwrap(), &[])
+        let workspace = WorkspaceConfig::new(&settings).unwrap();
+        CommandsConfig::new(&settings, &workspace, &[], spare_memory_mb)
+    }
+
+    #[test]
+    fn only_the_default_memory_limit_follows_the_node() {
+        for (table, spare_mb, limit_mb) in [
+            ("", 1520, 1520),
+            ("", 8000, 2048),
+            ("", 0, 96),
+            ("memory-mb = 4000", 1520, 4000),
+        ] {
+            let text = format!("allow-commands = true\n[commands]\n{table}");
+            let config = load_with_memory(&text, spare_mb).unwrap().unwrap();
+            assert_eq!(config.limits.memory_bytes >> 20, limit_mb);
+        }
     }
 
     #[test]

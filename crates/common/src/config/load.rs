@@ -53,10 +53,15 @@ impl Config {
             .check(settings.stop_delay_secs.unwrap_or(0))?;
         let mut config = Self {
             client_access: Arc::default(),
-            commands: super::CommandsConfig::new(&settings, &run.workspace, &net.secrets)?,
+            commands: super::CommandsConfig::new(
+                &settings,
+                &run.workspace,
+                &net.secrets,
+                super::capacity::safe_run_memory_mb(machine, run.kept_bytes_max),
+            )?,
             tasks: TasksConfig::new(&settings, run.runs_max)?,
             agents: super::AgentsConfig::new(&settings)?,
-            sessions: SessionsConfig::new(&settings, machine, &run)?,
+            sessions: SessionsConfig::new(&settings, machine)?,
             run,
             blobs: BlobsConfig::new(&settings)?,
             backup: BackupConfig::new(&settings)?,
@@ -213,6 +218,7 @@ fn run(settings: &Settings, machine: &Machine) -> Result<RunConfig, Error> {
         python_memory_mb: builtin
             .python_memory_mb
             .min(capacity.default_memory_mb_max(machine) / 3 * 2),
+        memory: settings.memory.unwrap_or_default(),
         workspace: super::WorkspaceConfig::new(settings)?,
         runs_max,
         runs_ready,

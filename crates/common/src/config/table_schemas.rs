@@ -24,6 +24,7 @@ pub fn table_schemas() -> Value {
         "commands": generator.subschema_for::<CommandsTable>(),
         "history": generator.subschema_for::<super::HistoryConfig>(),
         "mcp_servers": generator.subschema_for::<BTreeMap<String, ServerTable>>(),
+        "memory": generator.subschema_for::<super::MemoryConfig>(),
         "models": generator.subschema_for::<ModelsConfig>(),
         "net": generator.subschema_for::<BTreeMap<String, NetTable>>(),
         "placement": generator.subschema_for::<super::PlacementConfig>(),

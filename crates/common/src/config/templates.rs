@@ -13,7 +13,7 @@ use super::{Error, Settings, is_package_name};
 pub struct TemplatesTable {
     /// Maximum size of one template, in MiB. Default: 1024.
     size_mb: Option<u64>,
-    /// Maximum memory of all template processes on a node, in MiB. Default: an eighth of the node's memory.
+    /// Maximum memory of all template processes on a node, in MiB. Default: the default of `--sessions-warm-mb`.
     warm_mb: Option<u64>,
     /// Maximum number of templates that have a process on a node. Default: 16.
     warm_max: Option<u64>,
@@ -60,7 +60,7 @@ impl Default for TemplatesConfig {
     fn default() -> Self {
         Self {
             size_mb_max: 1024,
-            warm_mb_max: 1024,
+            warm_mb_max: 4096,
             warm_max: 16,
             preload: Vec::new(),
         }

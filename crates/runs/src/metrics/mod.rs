@@ -33,6 +33,10 @@ struct Metrics {
     children_ready: IntGauge,
     workers_running: IntGauge,
     zygote_rss_bytes: IntGauge,
+    memory_limit_bytes: IntGauge,
+    memory_available_bytes: IntGauge,
+    memory_waiting: IntGauge,
+    memory_stops: IntCounter,
     cluster_is_leader: IntGauge,
     cluster_has_leader: IntGauge,
     cluster_term: IntGauge,
@@ -165,6 +169,26 @@ impl Metrics {
                 &registry,
                 "mcp_v8_workers_zygote_rss_bytes",
                 "Resident memory of the zygote, in bytes.",
+            ),
+            memory_limit_bytes: gauge(
+                &registry,
+                "mcp_v8_memory_limit_bytes",
+                "Memory of the node's cgroup or machine.",
+            ),
+            memory_available_bytes: gauge(
+                &registry,
+                "mcp_v8_memory_available_bytes",
+                "The part of it that is free, or that the kernel can reclaim.",
+            ),
+            memory_waiting: gauge(
+                &registry,
+                "mcp_v8_memory_waiting_runs",
+                "Runs and restores that are waiting for memory.",
+            ),
+            memory_stops: counter(
+                &registry,
+                "mcp_v8_memory_stops_total",
+                "Runs and commands that the node has stopped for lack of memory, including those that it repeated.",
             ),
             cluster_is_leader: gauge(
                 &registry,
@@ -343,6 +367,22 @@ pub fn update_worker_metrics(
     if let Some(bytes) = zygote_rss_bytes {
         METRICS.zygote_rss_bytes.set(bytes as i64);
     }
+}
+
+/// Updates the metrics of the memory budget.
+pub fn update_memory_metrics(stats: &supervisor::memory_budget::MemoryStats) {
+    /// Prevents two concurrent scrapes from counting the same stop twice.
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _one = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let known = METRICS.memory_stops.get();
+    METRICS
+        .memory_stops
+        .inc_by(stats.stops.saturating_sub(known));
+    METRICS.memory_limit_bytes.set(stats.limit_bytes as i64);
+    METRICS
+        .memory_available_bytes
+        .set(stats.available_bytes as i64);
+    METRICS.memory_waiting.set(stats.waiting as i64);
 }
 
 /// Registers metrics that another module maintains.

@@ -8,6 +8,7 @@ use egress::{CallContext, CallLog, Egress, Failure, FailureCode, MayCall, Stored
 use sessions::phases::{Phase, PhaseTimer};
 use sessions::{Scope, SessionLock};
 use stored_data::quotas::MeteredRun;
+use supervisor::memory_budget::{ClaimKind, MemoryClaim};
 
 use super::commands::RunCommands;
 use super::connections::RunConnections;
@@ -30,6 +31,8 @@ pub(super) struct RunContext {
     /// The shell commands that the code runs.
     pub commands: RunCommands,
     pub connections: RunConnections,
+    /// The run's share of the node's memory.
+    pub memory: MemoryClaim,
     /// The log of the code's host calls.
     pub call_log: Arc<CallLog>,
     /// Set if the run must commit a marker before its first side effect.
@@ -119,6 +122,7 @@ impl RunContext {
             limits,
             commands: RunCommands::new(node, scope, &calls, limits.output_bytes_max),
             connections,
+            memory: node.memory.claim(&request.owner, ClaimKind::Run),
             calls,
             call_log,
             client: features.client,

@@ -72,6 +72,7 @@ impl Drop for FinishGuard {
         if !self.record.status().is_final() {
             self.inner.finish(&self.record, outcome::internal_error());
         }
+        self.record.context.memory.release();
         // No commit is pending any more, so the marker and the history now decide what a retry gets.
         if self.record.is_interrupted() {
             self.inner.registry.release_key(&self.record);
@@ -130,6 +131,7 @@ impl FinishGuard {
                 }
             }
         }
+        warnings.extend(self.record.restart_warning());
         warnings.extend(self.record.context.commands.take_warnings());
         warnings.extend(self.record.context.call_log.repeats.take_warnings());
         if !is_paused {
@@ -161,9 +163,9 @@ impl FinishGuard {
         Ok(reply)
     }
 
-    /// Waits for a run slot. Returns `None` if the execution is cancelled first.
+    /// Waits for a run slot and for memory. Returns `None` if the execution is cancelled first.
     pub(super) async fn acquire_slot(&self, admitted: Admitted) -> Option<RunSlot> {
-        match admitted {
+        let run_slot = match admitted {
             Admitted::Now(run_slot) => Some(run_slot),
             Admitted::Queued(slot) => tokio::select! {
                 biased;
@@ -173,7 +175,9 @@ impl FinishGuard {
                 }
                 run_slot = slot.acquire() => Some(run_slot),
             },
-        }
+        }?;
+        self.inner.memory.admit().await;
+        Some(run_slot)
     }
 }
 

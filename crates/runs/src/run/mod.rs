@@ -10,7 +10,7 @@
 //!
 //! These modules support them:
 //!
-//! * `record`: the state of one execution; `output`: its console output.
+//! * `record`: the state of one execution; `output`: its console output; `restarts`: its attempts that lacked memory.
 //! * `key`, `marker`: idempotency keys, and the replicated record of a keyed run's side effects.
 //! * `routing_state`, `request_wire`: what accompanies a request between nodes, and their serialized form.
 //! * `cleanup`: warnings about `finally` blocks and disposals that could not run.
@@ -60,6 +60,7 @@ mod registry;
 mod replay_packs;
 mod reply;
 mod request_wire;
+mod restarts;
 mod routing_state;
 mod runs;
 mod script_hints;

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use base::erased::boxed;
 use bytes::Bytes;
-use common::caller::{Caller, Role};
+use common::caller::{Caller, Owner, Role};
 use common::util::error_chain::error_chain;
 use futures::future::BoxFuture;
 use serde_json::json;
 use sessions::{TemplateLayer, limits_in_template};
 use storage::BlobId;
+use supervisor::memory_budget::{ClaimKind, MemoryClaim};
 use supervisor::session::StateLimits;
 use supervisor::{BlockingResult, ConsoleLine, RunAction, RunHost, RunRequest, Workers};
 use tokio_util::sync::CancellationToken;
@@ -31,6 +32,7 @@ const TEMPLATE_BYTES_MAX: u64 = 8 << 30;
 struct BuildHost<'a> {
     workspace: Arc<Workspace>,
     source: &'a dyn PythonSource,
+    memory: MemoryClaim,
 }
 
 impl RunHost for BuildHost<'_> {
@@ -38,6 +40,10 @@ impl RunHost for BuildHost<'_> {
 
     fn called_out(&self) -> bool {
         false
+    }
+
+    fn memory(&self) -> Option<&MemoryClaim> {
+        Some(&self.memory)
     }
 
     fn answer(&self, question: BlockingCall) -> BoxFuture<'_, BlockingResult> {
@@ -109,6 +115,7 @@ impl Runs {
         let host = BuildHost {
             workspace: Arc::clone(&workspace),
             source,
+            memory: self.memory().claim(&Owner::default(), ClaimKind::Run),
         };
         let attempt = session.run(request, &host, CancellationToken::new()).await;
         let attempt = attempt.map_err(unavailable)?;

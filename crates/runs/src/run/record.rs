@@ -10,6 +10,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use sessions::{HeapId, Position};
 use stored_data::quotas::{MeteredRun, QuotaError};
+use supervisor::memory_budget::MemoryClaim;
 use supervisor::{BlockingResult, CallHandler, RunHost, SchedulingClass, WorkerSender};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
@@ -19,6 +20,7 @@ use worker_protocol::{BlockingCall, ConsoleLevel, ConsoleLine, Topic};
 use super::context::{CallMode, RunContext};
 use super::key::Key;
 use super::output::{Cursor, Entries, Output};
+use super::restarts::Restarts;
 use super::slot_holder::SlotHolder;
 use super::{
     Error, Execution, ExecutionId, OutputPage, OutputQuery, RequestSummary, Status, StoredReply,
@@ -52,6 +54,8 @@ pub(super) struct ExecutionRecord {
     pub is_committed: AtomicBool,
     /// Whether node shutdown cancelled the execution.
     cut_off: AtomicBool,
+    /// Whether the code has made a host call, used a connection or started a command.
+    has_used_host: AtomicBool,
     state: Mutex<State>,
     printed: Notify,
     finished: Notify,
@@ -73,6 +77,7 @@ struct State {
     /// Replaces `output` when the execution finishes.
     final_output: Option<Box<Output>>,
     not_run: Option<Error>,
+    restarts: Restarts,
 }
 
 /// How an execution ended.
@@ -137,7 +142,24 @@ impl RunHost for ExecutionRecord {
         self.context.call_log.called_out()
     }
 
+    fn memory(&self) -> Option<&MemoryClaim> {
+        Some(&self.context.memory)
+    }
+
+    fn may_repeat(&self) -> bool {
+        !self.has_used_host.load(Ordering::Relaxed) && !self.called_out()
+    }
+
+    fn restart(&self, waited: Duration) {
+        {
+            let state = &mut *self.state();
+            state.restarts.record(waited, &mut state.output);
+        }
+        self.printed.notify_waiters();
+    }
+
     fn calls(&self, to_code: WorkerSender) -> Box<dyn CallHandler> {
+        self.has_used_host.store(true, Ordering::Relaxed);
         self.slot_holder.calls_out();
         let calls = match &self.context.calls {
             CallMode::Open(egress, call_context) => {
@@ -153,6 +175,9 @@ impl RunHost for ExecutionRecord {
             CallMode::Open(_, call_context) => Some(call_context),
             CallMode::Repeated(_) => None,
         };
+        if matches!(question.topic(), Topic::Tcp | Topic::Command) {
+            self.has_used_host.store(true, Ordering::Relaxed);
+        }
         Box::pin(async move {
             match self.context.workspace.upgrade() {
                 _ if question.topic() == Topic::Tcp => {
@@ -221,6 +246,7 @@ impl ExecutionRecord {
             over_quota: OnceLock::new(),
             is_committed: AtomicBool::new(false),
             cut_off: AtomicBool::new(false),
+            has_used_host: AtomicBool::new(false),
             state: Mutex::new(State {
                 execution: Execution {
                     id,
@@ -238,10 +264,23 @@ impl ExecutionRecord {
                 output,
                 final_output: None,
                 not_run: None,
+                restarts: Restarts::default(),
             }),
             printed: Notify::new(),
             finished: Notify::new(),
         }
+    }
+
+    /// The warning for a run that was repeated for lack of memory.
+    pub fn restart_warning(&self) -> Option<String> {
+        self.state().restarts.warning()
+    }
+
+    /// Locks the state for a reader of the output, whose positions must stay valid from then on.
+    fn read_output(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state();
+        state.restarts.is_output_read |= state.output.bytes_total() > 0;
+        state
     }
 
     /// The encoded call journal, to be stored with the run's commit.
@@ -395,7 +434,7 @@ impl ExecutionRecord {
             tokio::pin!(notified);
             notified.as_mut().enable();
             {
-                let state = self.state();
+                let state = self.read_output();
                 match state.output.next(cursor) {
                     Entries::None if state.execution.reply.status.is_final() => return None,
                     Entries::None => {}
@@ -407,16 +446,16 @@ impl ExecutionRecord {
     }
 
     pub fn cursor_after(&self, seq: u64) -> Cursor {
-        self.state().output.cursor_after(seq)
+        self.read_output().output.cursor_after(seq)
     }
 
     pub fn page(&self, query: OutputQuery) -> (OutputPage, Status) {
-        let state = self.state();
+        let state = self.read_output();
         (state.output.page(query), state.execution.reply.status)
     }
 
     pub fn output_bytes_total(&self) -> u64 {
-        self.state().output.bytes_total()
+        self.read_output().output.bytes_total()
     }
 
     pub fn not_run(&self) -> Option<Error> {
@@ -451,7 +490,7 @@ impl ExecutionRecord {
 
     /// A full snapshot of the execution, including its output and calls.
     pub fn view(&self) -> Execution {
-        let state = self.state();
+        let state = self.read_output();
         let mut view = state.snapshot();
         view.phases = Some(Box::new(self.context.phases.read()));
         view.reply.output = state.output.render();

@@ -14,6 +14,7 @@ use egress::Egress;
 use futures::Stream;
 use sessions::DeferredLoad;
 use stored_data::quotas::Quotas;
+use supervisor::memory_budget::MemoryBudget;
 use supervisor::{RunLimits, Workers};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -46,6 +47,7 @@ pub struct Runs {
 
 pub(super) struct Inner {
     pub(super) workers: Workers,
+    pub(super) memory: MemoryBudget,
     /// Egress for the code's external calls.
     pub(super) egress: Egress,
     pub(super) connections: Arc<ConnectionKeeper>,
@@ -87,7 +89,16 @@ impl Runs {
     ) -> Self {
         let quotas = Quotas::new(QuotasConfig::default());
         let workspaces = Workspaces::new(&config.workspace, packages, None, std::env::temp_dir());
-        let runs = Self::start(workers, egress, workspaces, config, quotas, None, now_ms());
+        let memory = MemoryBudget::start(config.memory);
+        let runs = Self::start(
+            (workers, memory),
+            egress,
+            workspaces,
+            config,
+            quotas,
+            None,
+            now_ms(),
+        );
         runs.set_node(1);
         runs
     }
@@ -97,7 +108,7 @@ impl Runs {
     /// Must be called inside a tokio runtime: it spawns a task that evicts expired executions and exits once the last
     /// handle is dropped.
     pub fn start(
-        workers: Workers,
+        (workers, memory): (Workers, MemoryBudget),
         egress: Egress,
         workspaces: Workspaces,
         config: RunConfig,
@@ -122,6 +133,7 @@ impl Runs {
             registry: Registry::new(&config),
             redirects: Mutex::default(),
             workers,
+            memory,
             config,
             commands: OnceLock::new(),
             python_progress: PythonProgress::default(),
@@ -243,6 +255,11 @@ impl Runs {
     /// The service that provides files to runs.
     pub fn workspaces(&self) -> &Workspaces {
         &self.inner.workspaces
+    }
+
+    /// The budget of this node's memory.
+    pub fn memory(&self) -> &MemoryBudget {
+        &self.inner.memory
     }
 
     /// The configuration of runs.

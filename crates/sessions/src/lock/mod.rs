@@ -13,8 +13,9 @@ use base::erased::TrackerExt as _;
 use cluster::node::{DiskLevel, ProposeError};
 use common::caller::{Owner, Principal};
 use stored_data::internal_error::RecordKey;
+use supervisor::memory_budget::Repeat;
 use supervisor::session::{CommitRefusal, SessionError};
-use supervisor::{FinishedRun, Outcome, RunHost, RunRequest};
+use supervisor::{EngineId, FinishedRun, Outcome, RunHost, RunRequest};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
@@ -190,6 +191,8 @@ impl SessionLock {
         let acquire = inner.run_permits.acquire(&run.owner);
         let permit = inner.unless_stalled(acquire).await?;
 
+        // Each slice of a durable program is a new claim.
+        host.memory().inspect(|claim| claim.release());
         run.phases.enter(Phase::Restore);
         let mut state = self.take_state().await?;
         if let Some(heap) = inner.find_by_idempotency_key(&self.scope(), &run).await? {
@@ -213,11 +216,6 @@ impl SessionLock {
         }
         inner.sync_with_template(&mut process).await?;
         run.request.limits = inner.limits_in(&process, &run.request);
-        if state.is_template_setup {
-            process
-                .session
-                .allow_setup(self.sessions.template_bytes_max());
-        }
         let engine = process.session.engine().id();
         let cancel = cancel.child_token();
         if let Some(heap) = state.heap {
@@ -238,6 +236,14 @@ impl SessionLock {
             run.phases.enter(Phase::Run);
             process.owner.clone_from(&run.owner);
             process.session.set_pinned(is_pinned);
+            if state.is_template_setup {
+                process
+                    .session
+                    .allow_setup(self.sessions.template_bytes_max());
+            }
+            if let Some(claim) = host.memory() {
+                claim.report_session(process.exclusive_bytes());
+            }
             let (result, confirmed_head) = {
                 let running = process
                     .session
@@ -251,11 +257,35 @@ impl SessionLock {
                     .map_err(|error| Error::engine(engine, error))?
             };
             match result {
-                Ok(attempt) => break (attempt.detach(), confirmed_head),
+                Ok(attempt) => {
+                    let mut detached = attempt.detach();
+                    if let Err(end) = &mut detached
+                        && let Some(repeat) = Repeat::after(&end.0.outcome, host)
+                    {
+                        run.phases.enter(Phase::Queue);
+                        let kept = Box::pin(inner.keep_if_small(process)).await;
+                        if !Box::pin(repeat.wait(&cancel)).await {
+                            end.0.outcome = Outcome::Cancelled;
+                            let end = detached.err().expect("the run was refused");
+                            let position = self.position(state.heap, None);
+                            state.process = kept;
+                            self.leave(state);
+                            return Ok(RunOutcome::Refused { end, position });
+                        }
+                        run.phases.enter(Phase::Restore);
+                        process = match kept {
+                            Some(kept) => kept,
+                            None => Box::pin(inner.reopen(engine, state.heap)).await?,
+                        };
+                        is_reopened = false;
+                        continue;
+                    }
+                    break (detached, confirmed_head);
+                }
                 // A warm process may have died while idle. Retry once with a new process.
                 Err(SessionError::Gone) if !is_reopened => {
                     run.phases.enter(Phase::Restore);
-                    process = inner.open(Some(&engine.0), state.heap).await?;
+                    process = Box::pin(inner.reopen(engine, state.heap)).await?;
                     is_reopened = true;
                 }
                 Err(error) => {
@@ -463,6 +493,13 @@ impl SessionLock {
 }
 
 impl Inner {
+    /// Replaces the process that a run has lost.
+    async fn reopen(&self, engine: EngineId, heap: Option<HeapId>) -> Result<WarmProcess, Error> {
+        let mut process = self.open(Some(&engine.0), heap).await?;
+        self.sync_with_template(&mut process).await?;
+        Ok(process)
+    }
+
     /// Waits for a resource that earlier runs hold.
     ///
     /// # Errors

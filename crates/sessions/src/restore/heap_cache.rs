@@ -104,8 +104,15 @@ impl HeapCache {
         Some((found, is_whole))
     }
 
-    /// Caches the heap of a process that is about to exit, if the size limits and the write rate limit allow it.
-    pub async fn put(&self, session: &Session, chain: Chain, owner: Owner) {
+    /// Caches the heap of a process that is about to exit, if the size limits and the write rate limit allow it. The
+    /// write is abandoned once `is_wanted` returns false.
+    pub async fn put(
+        &self,
+        session: &Session,
+        chain: Chain,
+        owner: Owner,
+        is_wanted: impl Fn() -> bool + Clone + Send + 'static,
+    ) {
         let (heap, engine) = (HeapId(session.state().0), session.engine());
         let bytes = session.changed_pages() * PAGE as u64;
         let all_bytes = session.pages() * PAGE as u64;
@@ -115,7 +122,9 @@ impl HeapCache {
             return;
         }
         let started = Instant::now();
-        let written = self.write(session, chain, owner, bytes).await;
+        let written = self
+            .write(session, chain, owner, bytes, is_wanted.clone())
+            .await;
         let mut state = self.state();
         state.writing = None;
         state.next = Some(started + Duration::from_millis(bytes * 1000 / BYTES_PER_SECOND));
@@ -128,7 +137,7 @@ impl HeapCache {
                     state.files.pop(&victim);
                 }
             }
-            Err(_) if self.stop.is_cancelled() => {}
+            Err(_) if self.stop.is_cancelled() || !is_wanted() => {}
             Err(error) => tracing::warn!(error = error_chain(&error), "failed to cache a heap"),
         }
     }
@@ -178,6 +187,7 @@ impl HeapCache {
         chain: Chain,
         owner: Owner,
         bytes: u64,
+        is_wanted: impl Fn() -> bool + Send + 'static,
     ) -> Result<Option<CachedHeap>, SessionError> {
         let directory = self.directory.clone();
         let file = blocking(move || {
@@ -191,7 +201,9 @@ impl HeapCache {
             return Ok(None);
         };
         let stop = self.stop.clone();
-        let file = session.copy_to(file, move || !stop.is_cancelled()).await?;
+        let file = session
+            .copy_to(file, move || !stop.is_cancelled() && is_wanted())
+            .await?;
         let engine = session.engine().id();
         blocking(move || {
             Ok(Some(CachedHeap {

@@ -38,7 +38,11 @@ impl Sessions {
         let deltas = chain.deltas - image.deltas.load(Ordering::Relaxed);
         let bytes = chain.bytes - image.delta_bytes.load(Ordering::Relaxed);
         let is_due = is_image_due(deltas, bytes, image.bytes.load(Ordering::Relaxed));
-        if !is_due || image.is_making.swap(true, Ordering::Relaxed) {
+        // An image that finds no memory stays due, so the next run asks again.
+        if !is_due
+            || !self.inner.memory.has_room(chain.bytes)
+            || image.is_making.swap(true, Ordering::Relaxed)
+        {
             return;
         }
         let (sessions, image) = (self.clone(), Arc::clone(image));

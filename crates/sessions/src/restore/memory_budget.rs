@@ -1,6 +1,7 @@
-//! The node's memory budget for restoring heaps. Restores wait for their share, so that many large ones cannot
-//! exhaust the node's memory.
+//! The memory for restoring heaps. A restore waits for its share of what concurrent restores may use, and then until
+//! the node has that memory.
 
+use supervisor::memory_budget::{MemoryBudget, MemoryClaim};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::Error;
@@ -12,6 +13,7 @@ const LARGEST_SHARE: u64 = 2;
 
 /// The memory budget that restores share.
 pub struct RestoreBudget {
+    node: MemoryBudget,
     free_mb: Semaphore,
     together_mb: u32,
     /// The largest heap that this node can restore.
@@ -43,11 +45,12 @@ impl HeapSizeLimit {
 
 impl RestoreBudget {
     /// Creates the budget for a node that may use `memory_bytes` of memory.
-    pub fn new(memory_bytes: u64) -> Self {
+    pub fn new(memory_bytes: u64, node: MemoryBudget) -> Self {
         let memory_mb = memory_bytes >> 20;
         let together_mb = u32::try_from(memory_mb / SHARE).unwrap_or(u32::MAX).max(1);
         let permits = (together_mb as usize).min(Semaphore::MAX_PERMITS);
         Self {
+            node,
             free_mb: Semaphore::new(permits),
             together_mb,
             largest: HeapSizeLimit {
@@ -59,14 +62,16 @@ impl RestoreBudget {
     /// Reserves memory for optional work without waiting. Returns `None` unless the full amount is free.
     pub fn try_take(&self, bytes: u64) -> Option<SemaphorePermit<'_>> {
         let mb = u32::try_from((bytes >> 20) + 1).ok()?;
-        self.free_mb.try_acquire_many(mb).ok()
+        let permit = self.free_mb.try_acquire_many(mb).ok()?;
+        self.node.has_room(bytes).then_some(permit)
     }
 
     /// Waits until `bytes` of memory are free and reserves them. A request larger than the budget takes all of it.
-    pub async fn take(&self, bytes: u64) -> SemaphorePermit<'_> {
+    pub async fn take(&self, bytes: u64) -> (SemaphorePermit<'_>, MemoryClaim) {
         let mb = u32::try_from((bytes >> 20) + 1).unwrap_or(u32::MAX);
         let permit = self.free_mb.acquire_many(mb.min(self.together_mb));
-        permit.await.expect("the semaphore is never closed")
+        let permit = permit.await.expect("the semaphore is never closed");
+        (permit, self.node.reserve(bytes).await)
     }
 }
 
@@ -78,7 +83,7 @@ mod tests {
 
     #[tokio::test]
     async fn waits_for_budget_and_rejects_oversized_heap() {
-        let budget = RestoreBudget::new(400 << 20);
+        let budget = RestoreBudget::new(400 << 20, MemoryBudget::start(Default::default()));
         let take = |mb: u64| budget.take(mb << 20);
 
         let both = (take(40).await, take(40).await);
@@ -86,7 +91,7 @@ mod tests {
         assert!(budget.try_take(40 << 20).is_none() && budget.try_take(1 << 20).is_some());
         drop(both);
         assert!(budget.try_take(1000 << 20).is_none());
-        let alone = take(1000).now_or_never().expect("the whole budget is free");
+        let alone = take(101).await;
         assert!(take(0).now_or_never().is_none());
         drop(alone);
         assert!(take(0).now_or_never().is_some());

@@ -31,11 +31,12 @@ use process_image::fold::{DeltaFolder, FoldError, FoldedState, StateRestorer};
 use storage::BlobId;
 use stored_data::history_packs::StoredDelta;
 use stored_data::internal_error::{BrokenInvariant, RecordKey};
+use supervisor::memory_budget::Urgency;
 use supervisor::session::{HeapFile, Origin, Session, SessionError, StateLimits};
 use supervisor::{Engine, Workers};
 
 use self::memory_budget::HeapSizeLimit;
-use super::warm::{Chain, WarmProcess};
+use super::warm::{Chain, EvictedProcess, WarmProcess};
 use super::{Error, HeapId, Inner};
 
 /// If a delta takes this much memory, restores of its heap are serialized, so that later ones map the first one's file.
@@ -185,24 +186,44 @@ impl Inner {
 
     /// Evicts idle processes until `more` new ones fit. They are stopped in the background.
     pub(super) fn evict_excess(&self, more: usize) {
-        for (session, chain, owner) in self.warm.take_excess(more) {
-            let heap = HeapId(session.state().0);
-            let is_mapped = self.warm.mapped.get(heap).is_some();
-            let is_roomy = self.cluster.disk_level() == DiskLevel::Roomy;
-            let cache = Arc::clone(&self.heap_cache);
-            let cluster = self.cluster.clone();
-            self.tasks.spawn_boxed(async move {
-                if is_roomy && !is_mapped && !overlay::fits_overlay(&cluster, &session).await {
-                    cache.put(&session, chain, owner).await;
-                    // An erasure may have searched the cache before the write began.
-                    if matches!(cluster.state().commit(&heap.0).await, Ok(None)) {
-                        cache.remove(heap);
-                    }
-                }
-                session.close().await;
-            });
+        for victim in self.warm.take_excess(more) {
+            self.tasks.spawn_boxed(self.close_evicted(victim, true));
         }
         self.metrics.warm(self.warm.count(), self.warm.bytes());
+    }
+
+    /// Stops an evicted process. With `may_cache`, its heap is first written to the heap cache if that is worthwhile.
+    pub(super) fn close_evicted(
+        &self,
+        victim: EvictedProcess,
+        may_cache: bool,
+    ) -> impl Future<Output = ()> + use<> {
+        let EvictedProcess {
+            session,
+            chain,
+            owner,
+        } = victim;
+        let heap = HeapId(session.state().0);
+        let may_cache = may_cache
+            && self.warm.mapped.get(heap).is_none()
+            && self.cluster.disk_level() == DiskLevel::Roomy;
+        let cache = Arc::clone(&self.heap_cache);
+        let cluster = self.cluster.clone();
+        let shortfall = self.memory.watch_shortfall();
+        let is_wanted = move || {
+            let shortfall = *shortfall.borrow();
+            shortfall.bytes == 0 || shortfall.urgency == Urgency::Low
+        };
+        async move {
+            if may_cache && !overlay::fits_overlay(&cluster, &session).await {
+                cache.put(&session, chain, owner, is_wanted).await;
+                // An erasure may have searched the cache before the write began.
+                if matches!(cluster.state().commit(&heap.0).await, Ok(None)) {
+                    cache.remove(heap);
+                }
+            }
+            session.close().await;
+        }
     }
 
     /// Returns the heap's engine, the deltas that lead to the heap (oldest first), and their totals.

@@ -137,6 +137,7 @@ impl Inner {
         // A collection rewrites much of the heap, so remapping waits until the next run has committed it.
         if process.session.is_collection_due()
             && is_wanted(RemapUrgency::WhenIdle)
+            && self.memory.has_room(process.exclusive_bytes())
             && process.session.collect_garbage().await
         {
             tracing::debug!("collected an idle session's garbage");

@@ -33,6 +33,8 @@ pub(super) struct IdleProcess {
     pub engine: EngineId,
     /// Whether the process was restored only for an inspection.
     pub is_inspected: bool,
+    /// Whether the process keeps a template's file mapped for new sessions.
+    pub is_template: bool,
     /// The process's memory, without `file`.
     pub bytes: u64,
     pub file: Option<MappedFile>,
@@ -99,18 +101,18 @@ impl IdleIndex {
         (state.inspected.len() >= count_min).then_some(*oldest)
     }
 
-    /// Returns the next process in eviction order whose engine is eligible, and moves `cursor` past it.
+    /// Returns the next process in eviction order that is eligible, and moves `cursor` past it.
     pub fn next_victim(
         &self,
         shortage: Shortage,
         cursor: &mut Cursor,
-        is_eligible: &dyn Fn(EngineId) -> bool,
+        is_eligible: &dyn Fn(&IdleProcess) -> bool,
     ) -> Option<IdleProcess> {
         let state = self.state();
         let candidates = state.owners.iter().filter_map(|(owner, holdings)| {
             let start = cursor.0.get(owner).copied().unwrap_or(0);
             let mut remaining = holdings.processes.range(start..);
-            let (_, oldest) = remaining.find(|(_, process)| is_eligible(process.engine))?;
+            let (_, oldest) = remaining.find(|(_, process)| is_eligible(process))?;
             let held = match shortage {
                 Shortage::Entries => holdings.processes.len() as u64,
                 Shortage::Bytes => holdings.bytes,
@@ -179,6 +181,7 @@ mod tests {
             used,
             engine: EngineId([0; 32]),
             is_inspected: false,
+            is_template: false,
             bytes: 1,
             file: Some(MappedFile {
                 address: 1,

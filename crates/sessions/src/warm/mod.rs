@@ -24,6 +24,7 @@ use tokio::sync::OwnedMutexGuard;
 use self::branches::Branches;
 pub(crate) use self::chain::Chain;
 use self::idle_index::IdleIndex;
+pub(crate) use self::limits::EvictedProcess;
 pub(crate) use self::process::WarmProcess;
 pub use self::slot::Slot;
 pub(crate) use self::slot::{QueueClosure, SlotLock, SlotState};

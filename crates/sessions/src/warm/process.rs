@@ -22,6 +22,8 @@ pub struct WarmProcess {
     pub chain: Chain,
     /// The memory of the template that the state descends from.
     pub template_bytes: u64,
+    /// The template that this process was kept warm for.
+    pub template_heap: Option<HeapId>,
     /// The owner of its last run, or `admin` if it has had none.
     pub owner: Owner,
     /// Declared before `file`, whose address identifies it in the index.
@@ -40,6 +42,7 @@ impl WarmPool {
             chain,
             inspected_heap: None,
             template_bytes: 0,
+            template_heap: None,
             owner: Owner::default(),
             idle: None,
             _process: self.processes.count(1),
@@ -79,6 +82,7 @@ impl WarmPool {
             used,
             engine: process.session.engine().id(),
             is_inspected: process.inspected_heap.map(ProcessKey::Branch) == Some(key),
+            is_template: process.template_heap.map(ProcessKey::Branch) == Some(key),
             bytes: process.bytes.get() + zygote_bytes,
             file: process.file.as_ref().map(|file| MappedFile {
                 address: Arc::as_ptr(file).addr(),
@@ -98,6 +102,13 @@ impl WarmProcess {
         if session.file().is_none() {
             self.file = None;
         }
+    }
+
+    /// The memory that closing the process would free, at most. A template's file stays in use.
+    pub fn exclusive_bytes(&self) -> u64 {
+        let file = self.file.as_ref();
+        let file = file.filter(|file| Arc::strong_count(file) == 1);
+        self.bytes.get() + file.map_or(0, |file| file.bytes.get())
     }
 
     /// How urgently the process needs a remapping or a garbage collection, if at all.

@@ -19,6 +19,7 @@ pub struct MemoryMonitor {
     status: Option<File>,
     has_warned: bool,
     last: Option<MemorySample>,
+    anonymous_bytes: u64,
 }
 
 /// The last exact measurement, with the counters as read just before it.
@@ -52,7 +53,19 @@ impl MemoryMonitor {
             status: None,
             has_warned: false,
             last: None,
+            anonymous_bytes: 0,
         }
+    }
+
+    /// The anonymous memory at the last check, including the pages that a fork shares with its parent.
+    pub fn anonymous_bytes(&self) -> u64 {
+        self.anonymous_bytes
+    }
+
+    /// A cheap upper bound on the private memory at the last check, for a process without huge pages.
+    pub fn faulted_bytes(&self) -> u64 {
+        let faulted = faults(self.pid).map_or(u64::MAX, |count| count * PAGE as u64);
+        faulted.min(self.anonymous_bytes)
     }
 
     /// Whether the process's private memory, including page tables, exceeds `bytes_max`.
@@ -62,6 +75,7 @@ impl MemoryMonitor {
         };
         let fits = |bytes: u64| bytes + field(&status, "VmPTE:") <= bytes_max;
         let anonymous_bytes = anonymous_memory_bytes(&status);
+        self.anonymous_bytes = anonymous_bytes;
         if fits(anonymous_bytes) {
             return false;
         }

@@ -91,6 +91,11 @@ impl CommitRefusal {
         }
     }
 
+    /// Whether a capture fails in this way if its process is killed.
+    pub(super) fn suggests_death(&self) -> bool {
+        matches!(self, Self::NotParked | Self::Scan(_) | Self::Table(_))
+    }
+
     /// Converts an error from scanning the process's memory.
     pub(super) fn scan(error: ScanError) -> Self {
         match error {

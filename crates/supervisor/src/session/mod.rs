@@ -72,7 +72,8 @@ use worker_protocol::ToWorker;
 use super::engine::Engine;
 use super::handle::Workers;
 use super::run::{self, ChannelOutcome, Collection};
-use super::{FinishedRun, Outcome, RunHost, RunLimits, RunRequest};
+use super::{FinishedRun, OomCause, Outcome, RunHost, RunLimits, RunRequest};
+use crate::memory_budget::MemoryClaim;
 use crate::process::priority::SchedulingClass;
 use crate::run_monitor::RunMonitor;
 
@@ -278,10 +279,12 @@ impl Session {
         let ran = self.run_once(&frame, &limits, &mut collection, host, &cancel, true);
         let (mut ended, mut successor) = ran.await?;
         let may_repeat = !cancel.is_cancelled() && !host.called_out();
-        let is_collection_suspect = successor.as_ref().is_err_and(|refusal| {
-            collection.has_begun
-                || (follows_collection && !matches!(refusal, CommitRefusal::NotDone))
-        });
+        let is_node_short = matches!(ended.outcome, Outcome::OutOfMemory(OomCause::System));
+        let is_collection_suspect = !is_node_short
+            && successor.as_ref().is_err_and(|refusal| {
+                collection.has_begun
+                    || (follows_collection && !matches!(refusal, CommitRefusal::NotDone))
+            });
         self.has_collection_failed |= is_collection_suspect;
         if is_collection_suspect && may_repeat {
             run::keep_garbage(&mut frame);
@@ -354,6 +357,7 @@ impl Session {
             .await;
         let mut successor = match &ended.outcome {
             Outcome::Done(done) if may_commit && run::should_commit(frame, done) => {
+                host.memory().inspect(|claim| claim.begin_capture());
                 self.capture(
                     ready,
                     self.limits.for_run(frame),
@@ -367,6 +371,13 @@ impl Session {
                 Err(CommitRefusal::NotDone)
             }
         };
+        let is_stopped = host.memory().is_some_and(MemoryClaim::detach);
+        if let Err(refusal) = &mut successor
+            && (is_stopped || (refusal.suggests_death() && self.workers.take_oom_kill()))
+        {
+            ended.outcome = Outcome::OutOfMemory(OomCause::System);
+            *refusal = CommitRefusal::NotDone;
+        }
         match (&mut successor, group) {
             (Ok(successor), group) => {
                 // The process is parked now, so its CPU time is final.

@@ -1,6 +1,6 @@
 //! Settings for executions.
 
-use crate::config::{Bound, PerLimit, ProgramsConfig, PythonConfig, WorkspaceConfig};
+use crate::config::{Bound, MemoryConfig, PerLimit, ProgramsConfig, PythonConfig, WorkspaceConfig};
 
 /// Concurrency, limits and retention of executions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +33,8 @@ pub struct RunConfig {
     pub python: Option<PythonConfig>,
     /// The default memory limit of Python runs that this machine can afford, in MiB.
     pub python_memory_mb: u64,
+    /// The settings of the node's memory budget.
+    pub memory: MemoryConfig,
 }
 
 impl Default for RunConfig {
@@ -54,6 +56,7 @@ impl Default for RunConfig {
             workspace: WorkspaceConfig::default(),
             python: None,
             python_memory_mb: 1024,
+            memory: MemoryConfig::default(),
         }
     }
 }

@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
-use super::capacity::safe_run_memory_mb;
 use crate::config::range::{Range, number};
-use crate::config::{Error, HistoryConfig, Machine, RunConfig, Settings, TemplatesConfig};
+use crate::config::{Error, HistoryConfig, Machine, MemorySource, Settings, TemplatesConfig};
 
 const DAY_SECS: u64 = 86_400;
-/// By default, warm sessions may use at least the node's memory divided by this number.
-const MEMORY_SHARE: u64 = 8;
-/// They may also use what the run slots leave, up to the node's memory divided by this number.
-const UNRESERVED_MEMORY_SHARE: u64 = 3;
+/// Without a cgroup limit, warm sessions use at most this much by default, or a third of the memory if that is more.
+const SHARED_MACHINE_WARM_MB: u64 = 4096;
 /// Lower bound of the default memory budget for warm sessions, in MiB.
 const WARM_MB_MIN: u64 = 32;
 const WARM_MB_MAX: u64 = 1 << 20;
@@ -47,7 +44,7 @@ impl Default for SessionsConfig {
         Self {
             off: false,
             warm_max: None,
-            warm_mb_max: 1024,
+            warm_mb_max: SHARED_MACHINE_WARM_MB,
             cache_mb_max: 2048,
             engines_max: 8,
             memory_bytes: 8 << 30,
@@ -62,16 +59,9 @@ impl Default for SessionsConfig {
 
 impl SessionsConfig {
     /// Applies the defaults and validates the settings.
-    pub(in crate::config) fn new(
-        settings: &Settings,
-        machine: &Machine,
-        run: &RunConfig,
-    ) -> Result<Self, Error> {
+    pub(in crate::config) fn new(settings: &Settings, machine: &Machine) -> Result<Self, Error> {
         let builtin = Self::default();
-        let share = (machine.memory_bytes / MEMORY_SHARE) >> 20;
-        let default_mb = share
-            .max(unreserved_mb(machine, run))
-            .clamp(WARM_MB_MIN, WARM_MB_MAX);
+        let default_mb = default_warm_mb(machine);
         let warm_mb_max = settings.sessions_warm_mb.unwrap_or(default_mb);
         Range("sessions-warm-mb", 1, WARM_MB_MAX, "MiB").check(warm_mb_max)?;
         let warm_max = settings.sessions_warm_max;
@@ -97,7 +87,7 @@ impl SessionsConfig {
             cache_mb_max,
             engines_max,
             memory_bytes: machine.memory_bytes,
-            templates: TemplatesConfig::new(settings, share.max(WARM_MB_MIN))?,
+            templates: TemplatesConfig::new(settings, default_mb)?,
             history: settings
                 .history
                 .unwrap_or_default()
@@ -108,52 +98,58 @@ impl SessionsConfig {
     }
 }
 
-/// The memory that is free even if every run slot reaches the default memory limit, in MiB.
-fn unreserved_mb(machine: &Machine, run: &RunConfig) -> u64 {
-    let slots_mb = number(run.runs_max).saturating_mul(run.limits.memory_mb.default);
-    let free_mb = safe_run_memory_mb(machine, run.kept_bytes_max).saturating_sub(slots_mb);
-    free_mb.min((machine.memory_bytes / UNRESERVED_MEMORY_SHARE) >> 20)
+/// The default limit of warm sessions, and of templates, in MiB. The node's memory budget usually evicts them sooner.
+fn default_warm_mb(machine: &Machine) -> u64 {
+    let memory_mb = machine.memory_bytes >> 20;
+    let warm_mb = memory_mb / 4 * 3;
+    let warm_mb = match machine.memory_from {
+        MemorySource::Cgroup(_) => warm_mb,
+        // Other programs may want the memory of a machine.
+        MemorySource::Machine => warm_mb.min(SHARED_MACHINE_WARM_MB.max(memory_mb / 3)),
+    };
+    warm_mb.clamp(WARM_MB_MIN, WARM_MB_MAX)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::MemorySource;
 
     fn config(
         settings: &Settings,
         memory_mb: u64,
-        runs_max: usize,
+        memory_from: MemorySource,
     ) -> Result<SessionsConfig, Error> {
         let machine = Machine {
             memory_bytes: memory_mb << 20,
-            memory_from: MemorySource::Machine,
+            memory_from,
             cpus: 2,
         };
-        let run = RunConfig {
-            runs_max,
-            ..RunConfig::default()
-        };
-        SessionsConfig::new(settings, &machine, &run)
+        SessionsConfig::new(settings, &machine)
     }
 
     #[test]
     fn applies_defaults_and_rejects_invalid_values() {
-        let defaults = config(&Settings::default(), 8192, 29).expect("valid settings");
-        assert_eq!(defaults, SessionsConfig::default());
+        let defaults = config(&Settings::default(), 8192, MemorySource::Machine);
+        assert_eq!(defaults.expect("valid settings"), SessionsConfig::default());
         let wrong = Settings {
             sessions_warm_max: Some(0),
             ..Settings::default()
         };
-        assert!(config(&wrong, 8192, 29).is_err());
+        assert!(config(&wrong, 8192, MemorySource::Machine).is_err());
     }
 
     #[test]
-    fn warm_sessions_get_the_memory_that_run_slots_leave() {
-        for (memory_mb, runs_max, warm_mb) in [(512, 1, 64), (24_576, 64, 7664), (24_576, 1, 8192)]
-        {
-            let config = config(&Settings::default(), memory_mb, runs_max).expect("valid settings");
+    fn warm_sessions_get_more_of_a_cgroup_than_of_a_machine() {
+        let cgroup = || MemorySource::Cgroup("memory.max".into());
+        for (memory_mb, source, warm_mb) in [
+            (2048, cgroup(), 1536),
+            (2048, MemorySource::Machine, 1536),
+            (24_576, cgroup(), 18_432),
+            (24_576, MemorySource::Machine, 8192),
+        ] {
+            let config = config(&Settings::default(), memory_mb, source).expect("valid settings");
             assert_eq!(config.warm_mb_max, warm_mb);
+            assert_eq!(config.templates.warm_mb_max, warm_mb);
         }
     }
 }

@@ -629,6 +629,9 @@ settings! {
     /// The `[placement]` table of the configuration file.
     #[arg(skip)]
     placement: crate::config::PlacementConfig,
+    /// The `[memory]` table of the configuration file.
+    #[arg(skip)]
+    memory: crate::config::MemoryConfig,
     /// The `[scrub]` table of the configuration file.
     #[arg(skip)]
     scrub: crate::config::ScrubConfig,
@@ -670,7 +673,7 @@ settings! {
     #[arg(long, value_name = "N", help_heading = "Session limits")]
     sessions_warm_max: usize,
     /// Maximum total private memory of warm session processes, in MiB
-    /// [default: what the run slots leave, between an eighth and a third of the memory]
+    /// [default: three quarters of the memory; without a cgroup limit, at most 4096 or a third]
     #[arg(long, value_name = "MIB", help_heading = "Session limits")]
     sessions_warm_mb: u64,
     /// Maximum size of the disk cache that speeds up restoring evicted sessions, in MiB; 0 disables it [default: 2048]

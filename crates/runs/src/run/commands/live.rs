@@ -36,6 +36,7 @@ const LOGGED_NAME_BYTES_MAX: usize = 100;
 pub(super) struct LiveCommands {
     pub node: Arc<Commands>,
     pub admission: Arc<Admission>,
+    pub memory: supervisor::memory_budget::MemoryBudget,
     pub owner: Owner,
     /// The session that the run belongs to, if any.
     pub session: Option<SessionId>,
@@ -544,6 +545,7 @@ impl LiveCommands {
                 .as_ref()
                 .is_some_and(|script| script.options.separate_output),
             lease: calls.lease.clone(),
+            memory: Some((self.memory.clone(), self.owner.clone())),
             before_connect: Some(record_side_effect(calls, log_entry)),
             ..spec
         }

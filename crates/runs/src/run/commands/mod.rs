@@ -86,6 +86,7 @@ impl RunCommands {
                 Ok(()) => Mode::Live(Arc::new(LiveCommands {
                     node: Arc::clone(commands),
                     admission: Arc::clone(&node.admission),
+                    memory: node.memory.clone(),
                     owner: run.request.owner.clone(),
                     session: match run.lock.map(SessionLock::scope) {
                         Some(Scope::Session(id)) => Some(id),

@@ -294,8 +294,8 @@ fn out_of_memory(cause: OomCause, limits: &Limits, config: &RunConfig) -> Stored
         ),
         OomCause::System => (
             ErrorCode::SystemMemory,
-            "the system ran out of memory during this run".to_owned(),
-            "the node is low on memory: retry later, or lower --runs-max".into(),
+            "the node ran out of memory during this run".to_owned(),
+            "the run could not be repeated, because it had made calls or needs more memory than the node has: check its effects and retry later, or give the node more memory".into(),
         ),
     };
     failed(

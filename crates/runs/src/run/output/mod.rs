@@ -44,6 +44,11 @@ impl Output {
         }
     }
 
+    /// Forgets everything that was printed. No reader may hold a position.
+    pub fn clear(&mut self) {
+        *self = Self::new(self.bytes_max as u64);
+    }
+
     /// Total bytes printed.
     pub(crate) fn bytes_total(&self) -> u64 {
         self.bytes_total

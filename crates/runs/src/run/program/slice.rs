@@ -8,6 +8,7 @@ use bytes::Bytes;
 use egress::CallContext;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use supervisor::memory_budget::MemoryClaim;
 use supervisor::{BlockingResult, CallHandler, RunHost, SchedulingClass, WorkerSender};
 use worker_protocol::{BlockingCall, ConsoleLine, Topic};
 
@@ -29,6 +30,8 @@ pub(super) struct SliceHost<'a> {
     pub cpu_before: Duration,
     /// Whether this slice has been connected to the pending calls.
     pub has_called: AtomicBool,
+    /// Whether this slice has used a connection or started a command.
+    pub has_used_host: AtomicBool,
 }
 
 impl RunHost for SliceHost<'_> {
@@ -52,6 +55,22 @@ impl RunHost for SliceHost<'_> {
         self.has_called.load(Ordering::Acquire) || self.call_context.call_log.called_out()
     }
 
+    fn memory(&self) -> Option<&MemoryClaim> {
+        self.record.memory()
+    }
+
+    fn may_repeat(&self) -> bool {
+        !self.has_used_host.load(Ordering::Relaxed) && !self.called_out()
+    }
+
+    fn restart(&self, waited: Duration) {
+        self.output
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clear();
+        self.record.restart(waited);
+    }
+
     fn calls(&self, to_code: WorkerSender) -> Box<dyn CallHandler> {
         self.has_called.store(true, Ordering::Release);
         self.pending_calls.table().connect(Some(to_code.clone()));
@@ -60,6 +79,9 @@ impl RunHost for SliceHost<'_> {
     }
 
     fn answer(&self, question: BlockingCall) -> BoxFuture<'_, BlockingResult> {
+        if matches!(question.topic(), Topic::Tcp | Topic::Command) {
+            self.has_used_host.store(true, Ordering::Relaxed);
+        }
         if question.topic() == Topic::Command {
             let commands = &self.record.context.commands;
             return commands

@@ -13,6 +13,8 @@ use super::super::context::{CallMode, RunContext};
 use super::super::limits::Limits;
 use super::super::outcome;
 use super::super::record::Retention;
+use supervisor::memory_budget::{ClaimKind, MemoryBudget};
+
 use super::*;
 use crate::run::{RequestSummary, Status};
 
@@ -65,6 +67,7 @@ impl Fixture {
                     limits: Limits::largest(&RunConfig::default()),
                     calls: CallMode::Repeated(StoredJournal::default()),
                     commands: Default::default(),
+                    memory: MEMORY.claim(&Owner::default(), ClaimKind::Run),
                     connections: crate::run::connections::RunConnections::closed(),
                     call_log: Arc::default(),
                     features_json: String::new(),
@@ -313,3 +316,6 @@ fn paging_is_stable_during_inserts() {
         .collect();
     assert_eq!(seen, expected);
 }
+
+static MEMORY: std::sync::LazyLock<MemoryBudget> =
+    std::sync::LazyLock::new(|| MemoryBudget::start(Default::default()));

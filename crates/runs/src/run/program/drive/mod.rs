@@ -279,6 +279,7 @@ impl Program<'_> {
             output: Mutex::new(Output::new(self.limits.output_bytes_max)),
             cpu_before: self.cpu,
             has_called: AtomicBool::new(false),
+            has_used_host: AtomicBool::new(false),
         };
         let mut run = self.run.clone();
         let mut files = slice.workspace.file_settings(true).await;

@@ -1,0 +1,36 @@
+//! The amounts of memory at which the budget acts.
+
+use common::config::{Machine, MemoryConfig};
+
+const MIB: u64 = 1 << 20;
+
+/// The thresholds of a node, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Levels {
+    /// The node's memory.
+    pub limit: u64,
+    /// With less available, runs are paused and stopped. It holds the node's code and absorbs growth between two readings.
+    pub reserve: u64,
+    /// Idle processes are evicted to keep this much available beyond the reserve.
+    pub headroom: u64,
+    /// Runs that use this much take turns when memory is short.
+    pub large: u64,
+}
+
+impl Levels {
+    pub fn new(machine: &Machine, config: MemoryConfig) -> Self {
+        let limit = machine.memory_bytes;
+        let default_reserve = (limit / 12).clamp(32 * MIB, 256 * MIB);
+        Self {
+            limit,
+            reserve: config.reserve_bytes().unwrap_or(default_reserve),
+            headroom: (limit / 8).clamp(32 * MIB, 512 * MIB),
+            large: (limit / 32).max(32 * MIB),
+        }
+    }
+
+    /// The memory that stays available while idle processes exist.
+    pub fn margin(self) -> u64 {
+        self.reserve + self.headroom
+    }
+}

@@ -53,14 +53,25 @@ HEALTHCHECK --interval=10s --timeout=5s --start-period=20s --retries=3 CMD ["mcp
 ENTRYPOINT ["tini", "--"]
 CMD ["mcp-v8"]
 
-# The same image with Python, Node.js and a C and C++ compiler, for coding agents:
+# The same image with Python, Node.js, a C and C++ compiler and common utilities, for shell commands and MCP servers:
 #   docker build --target toolchains --tag mcp-v8:toolchains .
 FROM runtime AS toolchains
 USER root
 RUN apt-get update \
  && apt-get install -y --no-install-recommends \
-      build-essential cmake curl nodejs npm pkg-config python-is-python3 python3-dev python3-pip python3-venv \
+      build-essential cmake curl pkg-config python-is-python3 python3-dev python3-pip python3-venv \
+      file jq less procps ripgrep sqlite3 unzip wget xz-utils zip \
  && rm -rf /var/lib/apt/lists/*
+# Debian 12's Node.js no longer gets fixes, so this one comes from the official image.
+COPY --from=node:24-bookworm-slim /usr/local/bin/node /usr/local/bin/node
+COPY --from=node:24-bookworm-slim /usr/local/include/node /usr/local/include/node
+COPY --from=node:24-bookworm-slim /usr/local/lib/node_modules/npm /usr/local/lib/node_modules/npm
+# The links in /usr/bin are for scripts and mcp.json files that name Debian's paths.
+RUN ln -s ../lib/node_modules/npm/bin/npm-cli.js /usr/local/bin/npm \
+ && ln -s ../lib/node_modules/npm/bin/npx-cli.js /usr/local/bin/npx \
+ && ln -s /usr/local/bin/node /usr/local/bin/npm /usr/local/bin/npx /usr/bin/ \
+ && ln -s /usr/local/bin/node /usr/bin/nodejs \
+ && npx --version
 USER mcpuser
 
 # The last stage is the default target.

@@ -20,7 +20,9 @@ auth: [keys]
 #   task-ttl-secs = 86400
 #   while-waiting = "refuse"
 config: ""
-# Further variables for all nodes, as in a container. Use these for secrets.
+# Further files in /etc/mcp-v8, by name, such as mcp.json. Like `config`, they are in a ConfigMap, so keep secrets out.
+configFiles: {}
+# Further variables for all nodes, as in a container. Use these for secrets. The chart's own variables override `envFrom`.
 env: []
 envFrom: []
 # Further volumes for all nodes, such as projects.

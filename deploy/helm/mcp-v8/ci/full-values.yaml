@@ -3,7 +3,10 @@ image: {repository: registry.example/mcp-v8, tag: test, pullSecrets: [{name: reg
 auth: [keys, tokens]
 config: |
   allow-net = ["api.example"]
-env: [{name: PROJECTS_PATH, value: /projects}]
+  mcp-servers = "/etc/mcp-v8/mcp.json"
+configFiles:
+  mcp.json: '{"mcpServers": {"docs": {"url": "https://mcp.example/mcp"}}}'
+env: [{name: PROJECTS_PATH, value: /projects}, {name: MCP_V8_ALLOWED_HOSTS, value: js.example}]
 envFrom: [{secretRef: {name: models}}]
 # With commands, this volume must support ID-mapped mounts, so it cannot be NFS.
 volumes: [{name: projects, persistentVolumeClaim: {claimName: projects}}]

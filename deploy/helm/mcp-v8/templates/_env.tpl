@@ -13,7 +13,12 @@
 - {name: MCP_V8_CONFIG, value: /etc/mcp-v8/config.toml}
 - {name: MCP_V8_HTTP_PORT, value: "8080"}
 - {name: MCP_V8_BIND_HOST, value: 0.0.0.0}
+{{- /* No value sets this one, so `env` may replace it. A server-side apply rejects a name that appears twice. */}}
+{{- $names := list }}
+{{- range $values.env }}{{ $names = append $names .name }}{{ end }}
+{{- if not (has "MCP_V8_ALLOWED_HOSTS" $names) }}
 - {name: MCP_V8_ALLOWED_HOSTS, value: "*"}
+{{- end }}
 - {name: MCP_V8_AUTH, value: {{ join "," $values.auth | quote }}}
 - {name: MCP_V8_DIRECTORY_PATH, value: /data/node}
 - {name: MCP_V8_CLUSTER_ADDR, value: "0.0.0.0:7000"}

@@ -5,9 +5,11 @@
 {{- $group := eq .role "voter" | ternary $values.voters $values.compute -}}
 {{- $selector := include "mcp-v8.roleSelector" . | fromYaml -}}
 {{- $scheme := include "mcp-v8.scheme" .root | upper -}}
+{{- $configuration := $values.config -}}
+{{- with $values.configFiles }}{{ $configuration = print $configuration (toJson .) }}{{ end -}}
 metadata:
   labels: {{ merge (dict) $selector $values.podLabels | toJson }}
-  annotations: {{ merge (dict "checksum/config" (sha256sum $values.config)) $values.podAnnotations | toJson }}
+  annotations: {{ merge (dict "checksum/config" (sha256sum $configuration)) $values.podAnnotations | toJson }}
 spec:
   serviceAccountName: {{ $name }}
   automountServiceAccountToken: false

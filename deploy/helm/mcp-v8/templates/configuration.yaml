@@ -10,6 +10,9 @@ metadata:
   {{- include "mcp-v8.metadata" (list . "") | nindent 2 }}
 data:
   config.toml: {{ toJson .Values.config }}
+  {{- range $name, $content := .Values.configFiles }}
+  {{ quote $name }}: {{ toJson $content }}
+  {{- end }}
 {{- if not .Values.cluster.existingSecret }}
 {{- $current := lookup "v1" "Secret" .Release.Namespace (include "mcp-v8.name" .) }}
 ---

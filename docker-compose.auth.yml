@@ -16,12 +16,19 @@ services:
   compute: *asks
   # Creates the admin key if no key exists yet, then exits.
   key:
-    image: mcp-v8:latest
+    image: "mcp-v8:${MCP_V8_IMAGE_TARGET:-latest}"
     pull_policy: never
     command: ["mcp-v8", "key", "create", "admin", "--role", "admin", "--if-none"]
     environment:
       MCP_V8_CLUSTER_SECRET: "${MCP_V8_CLUSTER_SECRET:?the cluster needs a shared secret: copy .env.example to .env and set it}"
       MCP_V8_ENDPOINTS: n1:7000,n2:7000,n3:7000
+      # With mutual TLS between the nodes, this command needs a certificate too.
+      MCP_V8_CLUSTER_TLS_CA:
+      MCP_V8_CLUSTER_TLS_CERT:
+      MCP_V8_CLUSTER_TLS_KEY:
+      MCP_V8_CLUSTER_TLS_DOMAIN:
+    volumes:
+      - "${MCP_V8_CONFIG_DIR:-./config}:/config:ro"
     depends_on:
       n1:
         condition: service_healthy
@@ -41,7 +48,7 @@ services:
         max-size: 1m
   # Never starts. `up --wait` reports the exit of `key` as a failure unless a service depends on its completion.
   key-created:
-    image: mcp-v8:latest
+    image: "mcp-v8:${MCP_V8_IMAGE_TARGET:-latest}"
     pull_policy: never
     deploy:
       replicas: 0

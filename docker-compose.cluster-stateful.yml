@@ -4,51 +4,32 @@
 # Run admin commands on any node:
 #   docker compose -f docker-compose.cluster-stateful.yml exec n1 mcp-v8 admin status
 # Authentication is off, so the port is published on localhost only. Add docker-compose.auth.yml to require API keys.
+# Settings go in .env, and files in config/. See docs/compose.md.
 x-node: &node
-  image: mcp-v8:latest
+  image: "mcp-v8:${MCP_V8_IMAGE_TARGET:-latest}"
   # n1 builds the image for all nodes, because parallel builds of one tag can fail with "image already exists".
   pull_policy: never
+  # The names of the settings that come from .env. The values under `environment` take precedence.
+  env_file:
+    - ./deploy/compose-variables.list
   environment: &environment
     MCP_V8_CLUSTER_SECRET: "${MCP_V8_CLUSTER_SECRET:?the cluster needs a shared secret: copy .env.example to .env and set it}"
-    # Set only while the secret is rotated.
-    MCP_V8_CLUSTER_SECONDARY_SECRET:
     MCP_V8_DIRECTORY_PATH: /data
     # Backups are staged here before upload to a bucket. They may not fit in memory, and /tmp is a tmpfs.
     TMPDIR: /var/tmp
     MCP_V8_CLUSTER_ADDR: 0.0.0.0:7000
     MCP_V8_PEERS: n1=n1:7000,n2=n2:7000,n3=n3:7000
-    MCP_V8_VOTERS: "3"
+    MCP_V8_VOTERS: "${MCP_V8_VOTERS:-3}"
     MCP_V8_ENDPOINTS: n1:7000,n2:7000,n3:7000
     # Long enough for HAProxy to check /readyz twice and stop routing requests to the node.
-    MCP_V8_STOP_DELAY_SECS: "2"
-    MCP_V8_DRAIN_TIMEOUT_SECS: "30"
-    # With a bucket, the volumes are only caches. Unset variables are not passed to the container.
-    MCP_V8_S3_BUCKET:
-    MCP_V8_S3_PREFIX:
-    AWS_ACCESS_KEY_ID:
-    AWS_SECRET_ACCESS_KEY:
-    AWS_SESSION_TOKEN:
-    AWS_REGION:
-    AWS_ENDPOINT_URL:
-    AWS_S3_FORCE_PATH_STYLE:
-    # The hosts that scripts may connect to. If unset, scripts have no network access.
-    MCP_V8_ALLOW_NET:
+    MCP_V8_STOP_DELAY_SECS: "${MCP_V8_STOP_DELAY_SECS:-2}"
+    MCP_V8_DRAIN_TIMEOUT_SECS: "${MCP_V8_DRAIN_TIMEOUT_SECS:-30}"
     PROJECTS_PATH: /data/projects
-    JWT_SECRET:
-    MCP_V8_LOGIN_KEY:
-    MCP_V8_ALLOW_ANONYMOUS:
-    # Retention.
-    MCP_V8_HISTORY_RUNS_MAX:
-    MCP_V8_SESSION_IDLE_SECS:
-    MCP_V8_HEAP_TTL_SECS:
-    MCP_V8_TASK_TTL_SECS:
-    MCP_V8_WHILE_WAITING:
-    ANTHROPIC_API_KEY:
-    GEMINI_API_KEY:
-    OPENAI_API_KEY:
-    ANTHROPIC_BASE_URL:
-    GOOGLE_GEMINI_BASE_URL:
-    OPENAI_BASE_URL:
+    # Repeats the image's default, which Compose 1 removes if a listed variable is unset.
+    MCP_V8_ALLOWED_HOSTS: "${MCP_V8_ALLOWED_HOSTS:-*}"
+    # HAProxy connects to the nodes with plain HTTP. An empty variable counts as unset.
+    MCP_V8_TLS_CERT: ""
+    MCP_V8_TLS_KEY: ""
     RUST_LOG: "${RUST_LOG:-}"
   # The number of concurrent runs is derived from this limit.
   mem_limit: "${MCP_V8_MEMORY:-2g}"
@@ -62,7 +43,7 @@ x-node: &node
     - no-new-privileges:true
   restart: unless-stopped
   # Longer than the node's stop delay plus its drain timeout.
-  stop_grace_period: 45s
+  stop_grace_period: "${MCP_V8_STOP_GRACE_PERIOD:-45s}"
   healthcheck:
     test: ["CMD", "mcp-v8", "health"]
     interval: 5s
@@ -80,7 +61,7 @@ services:
     <<: *node
     build:
       context: .
-      target: runtime
+      target: "${MCP_V8_IMAGE_TARGET:-runtime}"
       args:
         - BUILD_COMMIT
     hostname: n1
@@ -90,6 +71,7 @@ services:
     volumes:
       - n1:/data
       - &projects "${PROJECTS_PATH:-projects}:/data/projects"
+      - &config "${MCP_V8_CONFIG_DIR:-./config}:/config:ro"
       - /var/tmp
   n2:
     <<: *node
@@ -100,6 +82,7 @@ services:
     volumes:
       - n2:/data
       - *projects
+      - *config
       - /var/tmp
   n3:
     <<: *node
@@ -110,6 +93,7 @@ services:
     volumes:
       - n3:/data
       - *projects
+      - *config
       - /var/tmp
   # Compute nodes run code but never vote. They join and leave by themselves: `up --detach --scale compute=6`.
   compute:
@@ -122,6 +106,7 @@ services:
     volumes:
       - /data
       - *projects
+      - *config
       - /var/tmp
     # They stop before the voters, which must confirm that they have left.
     depends_on:

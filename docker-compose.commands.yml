@@ -2,9 +2,10 @@
 #   export COMPOSE_FILE=docker-compose.cluster-stateful.yml:docker-compose.commands.yml
 #   docker compose up --detach --build
 # This needs Compose 2. The nodes still run as uid 1000, without capabilities and on a read-only file system.
+# For a single node, use docker-compose.single-commands.yml.
 x-commands: &commands
   environment:
-    MCP_V8_ALLOW_COMMANDS: "true"
+    MCP_V8_ALLOW_COMMANDS: "${MCP_V8_ALLOW_COMMANDS:-true}"
   security_opt:
     # Docker's default profile blocks user namespaces and mounts.
     - seccomp=./deploy/seccomp-commands.json

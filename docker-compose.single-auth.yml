@@ -14,7 +14,7 @@ services:
       - "${STATE_PATH:-data}:/data"
   # Creates the admin key through the socket in the node's data directory if no key exists yet, then exits.
   key:
-    image: mcp-v8:latest
+    image: "mcp-v8:${MCP_V8_IMAGE_TARGET:-latest}"
     pull_policy: never
     command: ["mcp-v8", "key", "create", "admin", "--role", "admin", "--if-none"]
     environment:
@@ -39,7 +39,7 @@ services:
         max-size: 1m
   # Never starts. `up --wait` reports the exit of `key` as a failure unless a service depends on its completion.
   key-created:
-    image: mcp-v8:latest
+    image: "mcp-v8:${MCP_V8_IMAGE_TARGET:-latest}"
     pull_policy: never
     deploy:
       replicas: 0

@@ -2,44 +2,26 @@
 #   docker compose -f docker-compose.single-stateful.yml up --build
 # Authentication is off, so the port is published on localhost only. To expose it, add docker-compose.single-auth.yml,
 # which requires API keys, and set the address: MCP_V8_PUBLISH=0.0.0.0:8080.
+# Settings go in .env, and files in config/. See docs/compose.md.
 services:
   mcp-v8:
     build:
       context: .
-      target: runtime
+      target: "${MCP_V8_IMAGE_TARGET:-runtime}"
       args:
         - BUILD_COMMIT
-    image: mcp-v8:latest
+    image: "mcp-v8:${MCP_V8_IMAGE_TARGET:-latest}"
+    # The names of the settings that come from .env. The values under `environment` take precedence.
+    env_file:
+      - ./deploy/compose-variables.list
     environment:
       MCP_V8_DIRECTORY_PATH: /data
       # Backups are staged here before upload to a bucket. They may not fit in memory, and /tmp is a tmpfs.
       TMPDIR: /var/tmp
-      MCP_V8_DRAIN_TIMEOUT_SECS: "30"
-      # With a bucket, the volumes are only caches. Unset variables are not passed to the container.
-      MCP_V8_S3_BUCKET:
-      MCP_V8_S3_PREFIX:
-      AWS_ACCESS_KEY_ID:
-      AWS_SECRET_ACCESS_KEY:
-      AWS_SESSION_TOKEN:
-      AWS_REGION:
-      AWS_ENDPOINT_URL:
-      AWS_S3_FORCE_PATH_STYLE:
+      MCP_V8_DRAIN_TIMEOUT_SECS: "${MCP_V8_DRAIN_TIMEOUT_SECS:-30}"
       PROJECTS_PATH: /data/projects
-      JWT_SECRET:
-      MCP_V8_LOGIN_KEY:
-      MCP_V8_ALLOW_ANONYMOUS:
-      # Retention.
-      MCP_V8_HISTORY_RUNS_MAX:
-      MCP_V8_SESSION_IDLE_SECS:
-      MCP_V8_HEAP_TTL_SECS:
-      MCP_V8_TASK_TTL_SECS:
-      MCP_V8_WHILE_WAITING:
-      ANTHROPIC_API_KEY:
-      GEMINI_API_KEY:
-      OPENAI_API_KEY:
-      ANTHROPIC_BASE_URL:
-      GOOGLE_GEMINI_BASE_URL:
-      OPENAI_BASE_URL:
+      # Repeats the image's default, which Compose 1 removes if a listed variable is unset.
+      MCP_V8_ALLOWED_HOSTS: "${MCP_V8_ALLOWED_HOSTS:-*}"
       RUST_LOG: "${RUST_LOG:-info}"
     ports:
       - "${MCP_V8_PUBLISH:-127.0.0.1:8080}:8080"
@@ -49,6 +31,7 @@ services:
     volumes:
       - "${STATE_PATH:-data}:/data"
       - "${PROJECTS_PATH:-projects}:/data/projects"
+      - "${MCP_V8_CONFIG_DIR:-./config}:/config:ro"
       - /var/tmp
     read_only: true
     tmpfs:
@@ -59,7 +42,7 @@ services:
       - no-new-privileges:true
     restart: unless-stopped
     # Longer than the node's drain timeout.
-    stop_grace_period: 40s
+    stop_grace_period: "${MCP_V8_STOP_GRACE_PERIOD:-40s}"
     healthcheck:
       test: ["CMD", "mcp-v8", "health"]
       interval: 10s

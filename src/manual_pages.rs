@@ -25,6 +25,7 @@ pub const PAGES: &[ManualPage] = pages![
     "commands",
     "commands-setup",
     "compatibility",
+    "compose",
     "concepts",
     "configuration",
     "console",

@@ -125,6 +125,9 @@ def variables():
     compose = "".join(file.read_text() for file in [*ROOT.glob("docker-compose*.yml"), ROOT / ".env.example"])
     taken = set(re.findall(r"(?<!\$)\$\{(\w+)", compose)) | set(re.findall(r"^ +(?:- )?([A-Z]+_\w+):?$", compose, re.M))
     named = set(re.findall(r"^#?(\w+)=", (ROOT / ".env.example").read_text(), re.M))
+    listed = set(re.findall(r"^\w+$", (ROOT / "deploy/compose-variables.list").read_text(), re.M))
+    # docs/settings.md describes the listed MCP_V8_ variables, so the example may omit them. Compose itself reads COMPOSE_FILE.
+    taken |= {name for name in listed if name in named or not name.startswith("MCP_V8_")} | {"COMPOSE_FILE"}
     for name in sorted(taken ^ named):
         yield f".env.example: {name} is {'missing' if name in taken else 'taken by no compose file'}"
 

@@ -5,6 +5,8 @@ run=mcp-v8-test-$$
 work=$(mktemp -d)
 # Below those that cargo's tests take.
 export MCP_V8_PUBLISH=127.0.0.1:$((11000 + RANDOM % 1000))
+# The test image sets this too, but Compose 1 removes a listed variable that is unset.
+export MCP_V8_VERIFY_STATES=false
 compose=(docker-compose)
 if docker compose version >/dev/null 2>&1; then compose=(docker compose); fi
 compose+=(--project-name "$run")

@@ -9,9 +9,11 @@ from .fixture_cache import CACHE_ROOT, FixtureError, create_once
 
 PACKAGES = {
     "conda": "conda=26.7.3",
+    "docker-compose": "docker-compose=2.40.1",
     "git-lfs": "git-lfs=3.7.1",
     "go": "go-nocgo=1.26.3",
     "grpcurl": "grpcurl=1.9.3",
+    "helm": "kubernetes-helm=4.2.0",
     "minio": "minio-server=2025.01.20.14.49.07",
     "mise": "mise=2026.4.3",
     "mongod": "mongodb=8.3.7",

@@ -1,1 +1,1 @@
-"""Tests the Dockerfile, .dockerignore and the Compose files without a container engine."""
+"""Tests the Dockerfile, .dockerignore, the Compose files and the Helm chart without a container engine."""

@@ -16,6 +16,7 @@ APPLIED_ATTRIBUTES = {
     *("stop_signal", "tmpfs", "volumes"),
 }
 # These take effect only with an engine, in tests/deploy/containers. Bubblewrap always sets no-new-privileges.
+# Of `security_opt`, only `systempaths` is applied.
 ENGINE_ATTRIBUTES = {
     *("depends_on", "logging", "mem_limit", "networks", "pids_limit", "pull_policy", "restart", "security_opt", "stop_grace_period"),
 }
@@ -33,9 +34,11 @@ class Container(Process):
         self.service = service
         self.image = image
         hostname = service.get("hostname", name)
-        variables = {variable: value for variable, value in service.get("environment", {}).items() if value is not None}
+        variables = {"HOSTNAME": hostname, **image.environment, **service.get("environment", {})}
+        # Docker removes a variable without a value, even if the image sets it.
+        variables = {variable: value for variable, value in variables.items() if value is not None}
         # A debug build would otherwise verify every state that it stores, which the image's release build does not.
-        self.environment = {"MCP_V8_VERIFY_STATES": "false", "HOSTNAME": hostname, **image.environment, **variables}
+        self.environment = {"MCP_V8_VERIFY_STATES": "false", **variables}
         self._switch_user = ["setpriv", f"--reuid={image.uid}", f"--regid={image.gid}", "--clear-groups", "--inh-caps=-all"]
         self._switch_user += [f"--bounding-set=-{capability.lower()}" for capability in service.get("cap_drop", [])]
         root = self.directory / "root"
@@ -43,6 +46,9 @@ class Container(Process):
         (root / "etc/hosts").write_text(f"127.0.0.1 localhost\n::1 localhost\n{network.addresses[name]} {hostname}\n")
         (root / "etc/resolv.conf").write_text(f"nameserver {NAMESERVER}\noptions ndots:0\n")
         self.flags += [*sandbox(root), *image.mounts, *self._mounts(volumes), "--as-pid-1", "--unshare-uts", "--hostname", hostname]
+        if "systempaths=unconfined" in service.get("security_opt", []):
+            # Like Docker, Bubblewrap covers parts of /proc.
+            self.flags += ["sh", "-c", 'mount --no-mtab --types proc proc /proc && exec "$@"', "sh"]
         self.flags += [*self._switch_user, *self._command()]
 
     def _command(self) -> list[str]:

@@ -18,6 +18,10 @@ def starts_by_default(service: dict) -> bool:
     return "profiles" not in service and service.get("deploy", {}).get("replicas") != 0
 
 
+def runs_once(service: dict) -> bool:
+    return service.get("restart") == "on-failure"
+
+
 class Deployment:
     def __init__(self, services: dict[str, dict], cleanup: contextlib.ExitStack) -> None:
         self._services = {name: service for name, service in services.items() if starts_by_default(service)}
@@ -25,7 +29,7 @@ class Deployment:
         directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
         self._volumes = directory / "volumes"
         self._volumes.mkdir()
-        self._network = Network(directory / "network", self._services, cleanup)
+        self.network = Network(directory / "network", self._services, cleanup)
         self._images = {}
         for name, service in self._services.items():
             if "build" in service:
@@ -37,24 +41,32 @@ class Deployment:
         ports = {port["published"]: (name, port["target"]) for name, service in self._services.items() for port in service.get("ports", [])}
         # Clients connect to the address to which Docker would forward the documented port.
         self._frontend, port = ports["8080"]
-        self._url = f"http://{self._network.addresses[self._frontend]}:{port}"
+        self._url = f"http://{self.network.addresses[self._frontend]}:{port}"
         self.containers: dict[str, Container] = {}
 
     def up(self) -> None:
-        """Creates new containers, and waits for their health checks and for the published port."""
-        for name, service in self._services.items():
-            container = self.containers[name] = Container(name, service, self._images[service["image"]], self._network, self._volumes)
-            self._cleanup.push(container)
-            container.start()
-        for container in self.containers.values():
+        """Creates new containers, and waits for their health checks, the published port and the services that run once."""
+        for container in [self._start(name) for name, service in self._services.items() if not runs_once(service)]:
             container.wait_ready()
-        command = [*self._network.enter(GATEWAY), "curl", "--disable", "--noproxy", "*", "--fail", f"{self._url}/readyz"]
+        command = [*self.network.enter(GATEWAY), "curl", "--disable", "--noproxy", "*", "--fail", f"{self._url}/readyz"]
         self.containers[self._frontend].wait_until("the published port", lambda: run(*command).returncode == 0, interval_secs=0.25)
+        for name, service in self._services.items():
+            if runs_once(service):
+                status = self._start(name).process.wait(TIMEOUT_SECS)
+                assert status == 0, f"{name} exited with status {status}"
+
+    def _start(self, name: str) -> Container:
+        service = self._services[name]
+        container = self.containers[name] = Container(name, service, self._images[service["image"]], self.network, self._volumes)
+        self._cleanup.push(container)
+        container.start()
+        return container
 
     def down(self) -> None:
         """Stops the containers that depend on others, then the rest, and expects each to exit successfully."""
+        servers = [container for container in self.containers.values() if not runs_once(container.service)]
         for is_dependent in True, False:
-            group = [container for container in self.containers.values() if ("depends_on" in container.service) == is_dependent]
+            group = [container for container in servers if ("depends_on" in container.service) == is_dependent]
             for container in group:
                 container.send_stop_signal()
             for container in group:
@@ -63,5 +75,5 @@ class Deployment:
 
     def run_code(self, *arguments: str) -> str:
         """Runs `mcp-v8 exec` against the published port."""
-        command = [*self._network.enter(GATEWAY), os.environ["PROGRAM"], "exec", "--url", self._url, *arguments]
+        command = [*self.network.enter(GATEWAY), os.environ["PROGRAM"], "exec", "--url", self._url, *arguments]
         return output(*command, env={"PATH": os.environ["PATH"]}, cwd=self._volumes)

@@ -5,6 +5,7 @@ import os
 import shlex
 from pathlib import Path
 
+from tests.harness.conda_fixtures import conda_program
 from tests.harness.testbed import Argument
 
 from .commands import output
@@ -30,7 +31,7 @@ class Image:
         self.ports: list[int] = []
         self.packages: set[str] = set()
         self.mounts: list[Argument] = []
-        output("install", "--directory", root / "etc/ssl", root / "home", root / "usr/local/bin")
+        output("install", "--directory", root / "etc/ssl", root / "home", root / "sys", root / "usr/local/bin")
         output("install", "--directory", "--mode=1777", root / "tmp", root / "var/tmp")
         (root / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/sh\n")
         (root / "etc/group").write_text("root:x:0:\n")
@@ -47,9 +48,11 @@ class Image:
                 for command in value.split("&&"):
                     self._run(command)
             case "COPY":
-                # A node needs only the program. test_build_context.py checks the other files.
+                # A node needs only the programs. test_build_context.py checks the other files.
                 *_, source, destination = shlex.split(value)
-                if Path(source).name == "mcp-v8":
+                if value.startswith("--from=node:"):
+                    self._copy_node(value.removeprefix("--from=node:").partition("-")[0], source, destination)
+                elif Path(source).name == "mcp-v8":
                     self.mounts += ["--ro-bind", os.environ["PROGRAM"], destination]
             case "ENV":
                 self.environment.update(word.split("=", 1) for word in shlex.split(value))
@@ -66,11 +69,27 @@ class Image:
             case _:
                 raise NotImplementedError(f"add support for {keyword} {value}")
 
+    def _copy_node(self, major_version: str, source: str, destination: str) -> None:
+        """conda-forge's Node.js replaces that of the official image. It has the same layout, but needs its shared libraries."""
+        program = conda_program("node")
+        assert output(program, "--version").startswith(f"v{major_version}."), f"pin Node.js {major_version} in conda_fixtures.py"
+        original, copy = program.parents[1] / Path(source).relative_to("/usr/local"), self.root / destination.lstrip("/")
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        if original == program:
+            copy.symlink_to("/usr/local/node/bin/node")
+            self.mounts += ["--ro-bind", program.parents[1], "/usr/local/node"]
+        else:
+            copy.mkdir()
+            self.mounts += ["--ro-bind", original, destination]
+
     def _run(self, command: str) -> None:
         match shlex.split(command):
             case ["apt-get", "install", *arguments]:
                 self.packages.update(word for word in arguments if not word.startswith("-"))
             case ["apt-get", "update"]:
                 pass
+            case ["ln", *_, link] if link.startswith("/usr/bin/"):
+                # That directory is the host's.
+                pass
             case _:
-                output(*sandbox(self.root), "--unshare-net", "sh", "-c", command, env=self.environment)
+                output(*sandbox(self.root), *self.mounts, "--unshare-net", "sh", "-c", command, env=self.environment)

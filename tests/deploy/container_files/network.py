@@ -12,6 +12,7 @@ from .commands import output
 NAMESERVER = "127.0.0.11"
 # The namespace that has the bridge, and from which clients connect. It has no route to the real host.
 GATEWAY = "gateway"
+GATEWAY_ADDRESS = "172.18.0.1"
 
 
 class DnsServer(Process):

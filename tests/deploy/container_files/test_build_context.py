@@ -62,6 +62,10 @@ class BuildInputTests(unittest.TestCase):
         for target in "toolchains", None:
             copied_files(stage(DOCKERFILE, target), context_files(DOCKERIGNORE))
 
+    def test_the_directory_for_secrets_is_not_in_the_context(self) -> None:
+        self.assertTrue((ROOT / "config/README.md").exists())
+        self.assertEqual([name for name in context_files(DOCKERIGNORE) if name.startswith("config/")], [])
+
     def test_a_copy_of_an_excluded_file_is_reported(self):
         with self.assertRaisesRegex(AssertionError, "copies tests, which is not in the build context"):
             copied_files(stage(f"{DOCKERFILE}\nCOPY tests /tests\n"), context_files(DOCKERIGNORE))

@@ -7,15 +7,10 @@ import unittest
 from tests.harness.testbed import ROOT
 
 from .commands import output
-from .compose import resolve
+from .compose import CLUSTERS, DEPLOYMENTS, resolve
 from .dockerfile import stage
 
-CLUSTERS = ("cluster-stateful", "cluster-stateless")
-COMBINATIONS = [
-    *((base, *overlays) for base in CLUSTERS for overlays in ([], ["auth"], ["commands"], ["auth", "commands"])),
-    *((base, *overlays) for base in ("single-stateful", "single-stateless") for overlays in ([], ["single-auth"])),
-    ("dev",),
-]
+COMBINATIONS = [*DEPLOYMENTS, ("dev",)]
 DOCKERFILE = (ROOT / "Dockerfile").read_text()
 
 
@@ -52,11 +47,16 @@ class ComposeFileTests(unittest.TestCase):
                 self.assertEqual(port.get("host_ip"), "127.0.0.1", f"{name} in {files}")
 
     def test_an_overlay_applies_to_every_node(self):
-        settings = {"auth": ("MCP_V8_AUTH", "keys"), "single-auth": ("MCP_V8_AUTH", "keys"), "commands": ("MCP_V8_ALLOW_COMMANDS", "true")}
+        settings = {"auth": ("MCP_V8_AUTH", "keys"), "commands": ("MCP_V8_ALLOW_COMMANDS", "true")}
         for (base, *overlays), name, service in self.services:
             if name in self.projects[base,] and service["image"].startswith("mcp-v8"):
                 for overlay in overlays:
-                    self.assertIn(settings[overlay], service["environment"].items(), f"{name} in {base}")
+                    self.assertIn(settings[overlay.removeprefix("single-")], service["environment"].items(), f"{name} in {base}")
+
+    def test_a_single_node_gets_the_same_options_for_commands_as_a_cluster(self) -> None:
+        single, member = self.projects["single-stateful", "single-commands"]["mcp-v8"], self.projects["cluster-stateful", "commands"]["n1"]
+        for attribute in "security_opt", "pids_limit":
+            self.assertEqual(single[attribute], member[attribute])
 
     def test_the_program_knows_every_variable(self):
         variable = re.compile(r"MCP_V8_\w+")

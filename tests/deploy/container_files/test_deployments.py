@@ -3,11 +3,13 @@
 import contextlib
 import functools
 import re
+import tempfile
 import unittest
+from pathlib import Path
 
-from tests.harness.testbed import RELAXED_TIMING
+from tests.harness.testbed import RELAXED_TIMING, ROOT
 
-from .compose import resolve
+from .compose import copy_project, file_options, resolve, resolve_in
 from .deployment import Deployment
 
 FIRST_RUN = ("--session", "story", 'const names = ["Ada", "Grace", "Edsger"].values(); names.next().value')
@@ -76,6 +78,19 @@ class DeploymentTests(unittest.TestCase):
         with deployed(resolve("single-stateless", has_secret=False)) as deployment:
             self.assert_stateless(deployment.run_code)
             deployment.down()
+
+    def test_a_single_node_applies_the_env_file_of_a_cluster_and_the_configuration_directory(self) -> None:
+        clone = copy_project(Path(self.enterContext(tempfile.TemporaryDirectory())))
+        lines = ["MCP_V8_CLUSTER_SECRET=0123456789abcdef", "MCP_V8_CONFIG=config/mcp-v8.toml", "MCP_V8_CODE_BYTES_MAX=100"]
+        (clone / ".env").write_text((ROOT / ".env.example").read_text() + "\n".join(lines))
+        (clone / "config/mcp-v8.toml").write_text("timeout-secs = 5\ntimeout-secs-max = 7\n")
+        for name in "single-stateful", "single-stateless":
+            with self.subTest(name), deployed(resolve_in(clone, *file_options(name))) as deployment:
+                self.assertEqual(deployment.run_code("6 * 7"), "42")
+                with self.assertRaisesRegex(AssertionError, r"status \d+:\n.*\b100\b"):
+                    deployment.run_code("1" * 101)
+                with self.assertRaisesRegex(AssertionError, r"status \d+:\n.*\b7(000)?\b"):
+                    deployment.run_code("--timeout-secs", "8", "1")
 
     def test_cluster_stateful_resumes_a_session_after_n1_is_killed(self):
         with deployed(resolve_cluster("cluster-stateful")) as deployment:

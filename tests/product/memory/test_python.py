@@ -18,11 +18,11 @@ def load(node, person, mib):
 @pytest.mark.parametrize(("people", "mib"), [(4, 40), (4, 150), (5, 300), (15, 300)])
 def test_everyone_loads_a_table_at_once_and_finds_it_again(people, mib):
     with python_node() as node:
+        term = metric(node, "cluster_term")
         totals = at_once(people, lambda person: load(node, person, mib))
         assert len(set(totals)) == people
         assert at_once(people, lambda person: node.client.result("int(frame.sum().sum())", session=f"p{person}")) == totals
-        assert metric(node, "cluster_term") == 1
-        print("stops:", metric(node, "memory_stops_total"))
+        assert metric(node, "cluster_term") == term
 
 
 def test_idle_sessions_make_room_without_a_stop():

@@ -114,6 +114,18 @@ test("sessions and templates", async () => {
   await rejects(session.run("1"), NotFoundError);
 });
 
+test("directories and moves", async () => {
+  const { files } = await js.session();
+  await files.mkdir("a #?/b");
+  await files.write("one", binary);
+  await files.write("two", "2");
+  await rejects(files.move("one", "two"), ConflictError);
+  await files.move("one", "two", { overwrite: true });
+  await files.move("./two", "a #?/three");
+  equal(await column(await files.list(".", { recursive: true }), "name"), ["a #?", "a #?/b", "a #?/three"]);
+  equal(await files.read("a #?/three"), binary);
+});
+
 test("files", async () => {
   const { files } = await js.session();
   await files.write("d/a #?.json", binary);

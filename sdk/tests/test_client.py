@@ -261,6 +261,26 @@ def test_files(js):
     assert files.list(".") == []
 
 
+def test_directories_and_moves(js):
+    files = js.session().files
+    files.mkdir("a #?/b")
+    files.write("one", "1")
+    files.write("two", "2")
+    with pytest.raises(FileExistsError):
+        files.move("one", "two")
+    with pytest.raises(FileNotFoundError):
+        files.move("missing", "three")
+    files.move("one", "two", overwrite=True)
+    files.move("two", "a #?/three")
+    assert [entry.name for entry in files.list(recursive=True)] == ["a #?", "a #?/b", "a #?/three"]
+    assert files.read("a #?/three") == b"1"
+
+
+def test_separate_output_of_code(js):
+    run = js.run("console.log('out'); process.stderr.write('err')", separate_output=True)
+    assert (run.stdout, run.stderr) == (b"out\n", b"err")
+
+
 def test_templates(js):
     template = js.put_template("rates", "const rate = input", input=2)
     assert js.session(template="rates").run("rate").result == 2

@@ -19,7 +19,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::openapi::problems;
-use super::{Problem, public_url, revocable_body};
+use super::{Problem, dify, open_webui, public_url, revocable_body};
 
 problems! {
     MetadataProblems: NotFound;
@@ -48,6 +48,7 @@ pub async fn check(State(access): State<Access>, mut request: Request, next: Nex
     if is_open(&access, request.uri()) {
         return next.run(request).await;
     }
+    dify::adopt_key(&mut request);
     let known = match access.identify(request.headers()).await {
         Ok(known) => known,
         Err(denied) => return refuse(&access, request.uri(), request.headers(), &denied),
@@ -159,7 +160,10 @@ async fn authorize_and_run(
 fn is_open(access: &Access, uri: &Uri) -> bool {
     let path = uri.path();
     let is_health = HEALTH_PATHS.contains(&path) && uri.query().is_none_or(str::is_empty);
-    is_health || path.starts_with(WELL_KNOWN) || (path == "/metrics" && access.metrics_are_open())
+    is_health
+        || path.starts_with(WELL_KNOWN)
+        || open_webui::PUBLIC_PATHS.contains(&path)
+        || (path == "/metrics" && access.metrics_are_open())
 }
 
 /// Applies `?owner=`, which selects the owner that the request acts on, and removes it so that no handler sees it.
@@ -167,6 +171,11 @@ fn apply_owner_param(caller: Caller, request: &mut Request) -> Result<Caller, Pr
     let Some(owner) = super::input::take_parameter(request, "owner")? else {
         return Ok(caller);
     };
+    // The query comes from a person in Open WebUI, and not from the holder of the key.
+    if open_webui::is_under_prefix(request.uri().path()) {
+        let detail = "`owner` is not allowed under /open-webui";
+        return Err(Problem::invalid("owner", detail).hint("use a key of that owner"));
+    }
     let owner: Owner = owner
         .parse()
         .map_err(|error: common::caller::MalformedOwner| {

@@ -3,7 +3,7 @@
 //! Each file defines its own routes; the router and the OpenAPI document are both generated from the handlers'
 //! annotations. `body` parses the body of `POST /api/exec`, `input` has the parsers that all routes share, `problem`
 //! renders errors, `guard` checks `Host` and `Origin`, and `access` authenticates the caller.
-//! The JSON types are in `wire`, shared with MCP.
+//! The JSON types are in `wire`, shared with MCP. `open_webui` and `dify` serve the protocols of those products.
 
 mod about;
 mod access;
@@ -17,6 +17,7 @@ mod client_calls;
 mod cluster;
 mod code_tool;
 mod console;
+mod dify;
 mod disposition;
 mod events;
 mod exec;
@@ -34,6 +35,7 @@ mod live;
 mod markdown;
 mod nodes;
 mod observe;
+mod open_webui;
 pub(crate) mod openapi;
 mod openapi_additions;
 mod owners;
@@ -113,6 +115,8 @@ pub fn router(services: Services, admin: survey::AdminHandle) -> Router {
     Router::from(openapi::without_error_responses(routes))
         .layer(from_fn_with_state(services.clone(), live::stream_lists))
         .layer(from_fn(session_id::apply))
+        .merge(open_webui::router())
+        .merge(dify::router())
         .layer(Extension(survey::Surveyor::new(admin)))
         .layer(DefaultBodyLimit::max(services.config.http.body_bytes_max))
         .method_not_allowed_fallback(no_method)

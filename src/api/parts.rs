@@ -102,7 +102,7 @@ impl MultipartForm {
     }
 }
 
-fn malformed(why: impl std::fmt::Display) -> Problem {
+pub(super) fn malformed(why: impl std::fmt::Display) -> Problem {
     Problem::new(
         ErrorCode::InvalidRequest,
         format!("invalid multipart form: {why}"),

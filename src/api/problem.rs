@@ -96,12 +96,22 @@ impl Problem {
         self
     }
 
-    /// Renders the problem as a JSON-RPC error. MCP clients show only the message, so the hint is appended to it.
-    pub fn into_json_rpc_response(self) -> Response {
-        let message = match &self.hint {
+    /// The error code.
+    pub fn code(&self) -> ErrorCode {
+        self.code
+    }
+
+    /// The detail followed by the hint, for a client that shows only one message.
+    pub fn message(&self) -> String {
+        match &self.hint {
             Some(hint) => format!("{}: {hint}", self.detail),
             None => self.detail.clone(),
-        };
+        }
+    }
+
+    /// Renders the problem as a JSON-RPC error.
+    pub fn into_json_rpc_response(self) -> Response {
+        let message = self.message();
         let body = json!({
             "jsonrpc": "2.0",
             "id": null,

@@ -67,6 +67,10 @@ async fn adapt(
 
 /// Removes the prefix from a link that this server has issued, for a client that follows it without the proxy.
 fn without_prefix(uri: &Uri, prefix: &str) -> Option<Uri> {
+    // With `/open-webui` in the public URL, Open WebUI's people would otherwise reach the whole API.
+    if super::open_webui::is_under_prefix(uri.path()) {
+        return None;
+    }
     let rest = uri.path_and_query()?.as_str().strip_prefix(prefix)?;
     let is_link =
         !prefix.is_empty() && (rest.starts_with("/api/") || rest.starts_with("/message?"));

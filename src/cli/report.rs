@@ -101,6 +101,8 @@ impl Report {
             // A script has printed its own error, and the exit code says the rest.
             _ if self.exit_code.is_some() => Ok(()),
             (Some(error), _) => error.print(err),
+            // The result would become a part of the code's own output.
+            (None, _) if self.stdout.is_some() => Ok(()),
             // Python prints nothing for a statement. A string with this text would have quotes.
             (None, Some(text)) if text == "None" => Ok(()),
             (None, Some(text)) => writeln!(out, "{text}"),

@@ -19,7 +19,7 @@ pub struct ScriptArgs {
     /// Set the working directory for this run only, absolute or relative to /workspace
     #[arg(long, value_name = "DIR")]
     cwd: Option<String>,
-    /// Write the script's standard output and standard error to this program's, byte for byte, when it ends
+    /// In any language, write the code's standard output and standard error to this program's when it ends, and no result
     #[arg(long)]
     pub separate_output: bool,
     /// Let the processes that the script leaves behind continue for the session's later commands

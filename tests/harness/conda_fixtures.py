@@ -23,6 +23,7 @@ PACKAGES = {
     "node": "nodejs=24.16.0",
     "ollama": "ollama=0.24.0=cpu_hacd46da_0",
     "postgres": "postgresql=18.6",
+    "python3.12": "python=3.12.12",
     "traefik": "traefik=3.7.1",
     "valkey-server": "valkey-server=9.1.0",
     "weed": "seaweedfs=4.18",

@@ -16,6 +16,9 @@ from pathlib import Path
 
 from catalog import BINARIES, DEPENDENCY_GROUPS, PREREQUISITES, PYTEST_GROUP, ROOT, Suite
 
+# The groups that the runner's own Python is too old for, with their programs in tests/harness/conda_fixtures.py.
+CONDA_PYTHONS = {"dify": "python3.12"}
+
 
 class SetupError(Exception):
     """A suite's environment cannot be created."""
@@ -80,15 +83,28 @@ def export_requirements(group: str, file: Path) -> None:
         raise SetupError(f"failed to read the group {group} from tests/uv.lock; after changing a dependency, run `uv lock --project tests`")
 
 
+def base_python(group: str) -> str:
+    if group not in CONDA_PYTHONS:
+        return sys.executable
+    code = f"from tests.harness.conda_fixtures import conda_program; print(conda_program({CONDA_PYTHONS[group]!r}))"
+    variables = os.environ | {"TARGET_DIRECTORY": str(target_directory())}
+    done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, env=variables, stdout=subprocess.PIPE, text=True, check=False)
+    if done.returncode:
+        raise SetupError(f"failed to install the Python of the group {group}; see the output above")
+    return done.stdout.strip()
+
+
 def python_with(group: str) -> Path:
     """Returns an interpreter that has pytest and a dependency group of tests/pyproject.toml."""
-    pins = sys.version + "".join(hashlib.sha256((ROOT / "tests" / file).read_bytes()).hexdigest() for file in ("pyproject.toml", "uv.lock"))
+    base = base_python(group)
+    pins = sys.version if base == sys.executable else base
+    pins += "".join(hashlib.sha256((ROOT / "tests" / file).read_bytes()).hexdigest() for file in ("pyproject.toml", "uv.lock"))
     with locked_directory(f"venv-{group}") as directory:
         python = directory / "bin/python"
         stamp = directory / "installed"
         if not stamp.exists() or stamp.read_text() != pins:
             print(f"Installing the Python packages of the group {group}", file=sys.stderr)
-            run("create a Python environment", sys.executable, "-m", "venv", "--clear", "--without-pip", directory)
+            run("create a Python environment", base, "-m", "venv", "--clear", "--without-pip", directory)
             requirements = directory / "requirements.txt"
             export_requirements(group, requirements)
             run(f"install the group {group}", install_uv(), "pip", "sync", "--quiet", "--python", python, requirements)

@@ -113,6 +113,10 @@ pub enum Feature {
     KeptProcesses,
     /// A durable program records the TCP connections that it has written to since its last step.
     ConnectionWrites,
+    /// JavaScript and Python runs can return standard output and standard error separately.
+    ConsoleStreams,
+    /// A request can move a file, and its commit records that change.
+    FileMoves,
 }
 
 impl Feature {
@@ -160,7 +164,10 @@ impl Feature {
             | Self::VersionedBuckets
             | Self::MigrationObstacles
             | Self::CompressedPacks => 12,
-            Self::KeptProcesses | Self::ConnectionWrites => 13,
+            Self::KeptProcesses
+            | Self::ConnectionWrites
+            | Self::ConsoleStreams
+            | Self::FileMoves => 13,
         }
     }
 }

@@ -7,14 +7,17 @@
 //!   executions, processes and caches.
 //! * `migration`: moves an engine's sessions to this node's engine by replaying them.
 //! * `memory_advice`: says when the node has too little memory.
+//! * `chats`: the sessions of Open WebUI's chats; `steps`: the code steps of Dify's workflows.
 //! * `id_prefix`: expands abbreviated task and agent ids.
 
 pub mod access;
 pub mod cache_eraser;
+pub mod chats;
 pub mod erasure;
 pub mod id_prefix;
 mod memory_advice;
 pub mod migration;
 mod services;
+pub mod steps;
 
 pub use services::Services;

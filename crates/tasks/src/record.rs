@@ -237,6 +237,7 @@ pub(super) fn request(
         access,
         idempotency_key: None,
         allows_repeat: false,
+        allows_large_code: false,
         is_agent_call: !record.agent.is_empty(),
         program: options.resumes,
         principal: Principal::of_record(&record.principal),

@@ -1,4 +1,4 @@
-//! JSON bodies for directory listings of a session's workspace.
+//! JSON bodies for the files of a session's workspace.
 
 use runs::workspace::{Entry, EntryKind};
 use schemars::JsonSchema;
@@ -13,6 +13,20 @@ pub const FILE_KIND: &str = "x-mcp-kind";
 pub const FILE_MODE: &str = "x-mcp-mode";
 /// The response header with a warning of the run that changed a file.
 pub const RUN_WARNING: &str = "x-mcp-warning";
+
+/// A request to move or rename a file or a directory.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(example = json!({"source": "data.csv", "destination": "in/sales.csv"}))]
+pub struct MoveFileBody {
+    /// The current path: relative, or absolute in `/workspace` or `/tmp`.
+    pub source: String,
+    /// The new path, including the name. Missing parent directories are created.
+    pub destination: String,
+    /// Whether a file may replace a file, and a directory an empty directory.
+    #[serde(default)]
+    pub overwrite: bool,
+}
 
 /// A directory listing from a session's workspace.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]

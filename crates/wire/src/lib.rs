@@ -44,7 +44,7 @@ pub use common::util::clock::rfc3339;
 pub use common::util::code_summary::summary;
 pub use diff::SessionDiffBody;
 pub use execution::{ErrorBody, ExecutionBody, GapBody, LineBody, LineLevel};
-pub use file::{DirectoryBody, FILE_KIND, FILE_MODE, RUN_WARNING};
+pub use file::{DirectoryBody, FILE_KIND, FILE_MODE, MoveFileBody, RUN_WARNING};
 pub use hand_over::HandOverBody;
 pub use list::{CancelBody, ExecutionListBody};
 pub use names::{JsonKind, MalformedName, UniqueFiles, check_names};

@@ -8,6 +8,7 @@ use common::config::RunOptions;
 use common::util::raw_json;
 use common::with_run_options;
 use runs::client_tools::ClientTool;
+use runs::run::ScriptOptionsError;
 use runs::workspace::{FileContents, FilePath};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -118,11 +119,15 @@ impl NewTaskBody {
             ..run_options.into()
         };
         move_shared_fields!(code, starting_state: self => request);
+        let request = request.into_request(caller)?;
+        if request.separates_console_output() {
+            return Err(ScriptOptionsError::SeparateOutputInTask.into());
+        }
         Ok(NewTask {
             name: self.name,
             requires: Vec::new(),
             holds_session: false,
-            request: request.into_request(caller)?,
+            request,
             when,
             retries: self.retries.unwrap_or(0),
             backoff_ms: self.backoff_ms.unwrap_or(BACKOFF_MS),

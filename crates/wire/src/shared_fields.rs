@@ -48,7 +48,7 @@ macro_rules! field_group {
                 #[serde(default, skip_serializing_if = "Option::is_none")]
             }
             separate_output [Option<bool>] {
-                /// Also return the exact `stdout` and `stderr` of a `bash` run.
+                /// Also return the exact `stdout` and `stderr`. In a task, this requires the language `bash`.
                 #[serde(default, skip_serializing_if = "Option::is_none")]
             }
             keep_processes [Option<bool>] {

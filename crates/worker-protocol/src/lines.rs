@@ -21,6 +21,8 @@ impl LineJoiner {
     }
 
     /// Emits the lines that a chunk completes. A console call ends the unfinished lines and is emitted unchanged.
+    ///
+    /// A line that is emitted without its line break has `is_chunk`, so the exact streams can be rebuilt.
     pub fn push(&mut self, line: ConsoleLine, emit: &mut dyn FnMut(ConsoleLine)) {
         if !line.is_chunk {
             self.finish(emit);
@@ -37,10 +39,7 @@ impl LineJoiner {
         }
         while unfinished.len() >= 2 * self.split_bytes {
             let rest = unfinished.split_off(unfinished.ceil_char_boundary(self.split_bytes));
-            emit(ConsoleLine::new(
-                *level,
-                std::mem::replace(unfinished, rest),
-            ));
+            emit(unfinished_line(*level, std::mem::replace(unfinished, rest)));
         }
     }
 
@@ -48,9 +47,16 @@ impl LineJoiner {
     pub fn finish(&mut self, emit: &mut dyn FnMut(ConsoleLine)) {
         for (level, unfinished) in &mut self.unfinished {
             if !unfinished.is_empty() {
-                emit(ConsoleLine::new(*level, std::mem::take(unfinished)));
+                emit(unfinished_line(*level, std::mem::take(unfinished)));
             }
         }
+    }
+}
+
+fn unfinished_line(level: ConsoleLevel, text: String) -> ConsoleLine {
+    ConsoleLine {
+        is_chunk: true,
+        ..ConsoleLine::new(level, text)
     }
 }
 
@@ -66,7 +72,12 @@ mod tests {
         };
         let mut joiner = LineJoiner::new(3);
         let mut texts = Vec::new();
-        let mut emit = |line: ConsoleLine| texts.push(line.text);
+        let mut joined = String::new();
+        let mut emit = |line: ConsoleLine| {
+            joined += &line.text;
+            joined += if line.is_chunk { "" } else { "\n" };
+            texts.push(line.text);
+        };
         for line in [
             chunk(ConsoleLevel::Log, "a"),
             chunk(ConsoleLevel::Error, "x\n"),
@@ -78,5 +89,6 @@ mod tests {
         }
         joiner.finish(&mut emit);
         assert_eq!(texts, ["x", "ab\n", "c", "call", "éé", "é"]);
+        assert_eq!(joined, "x\nab\n\nccall\nééé");
     }
 }

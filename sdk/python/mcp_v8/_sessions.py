@@ -34,7 +34,7 @@ class Session(Runner[Mode]):
         self.id: str = info["session_id"]
         super().__init__(transport, {"session": self.name, "session_id": self.id}, tools, language)
         self._path = f"/api/sessions/{segment(self.name)}"
-        self.files: Files[Mode] = Files(transport, f"{self._path}/files", self.id)
+        self.files: Files[Mode] = Files(transport, self._path, self.id)
         for warning in info.get("warnings", ()):
             logger.warning("session %s: %s", self.name, warning)
 
@@ -127,6 +127,17 @@ class Files(Handle[Mode]):
         await self._request("DELETE", path)
 
     @operation
+    async def mkdir(self, path: str) -> None:
+        """Creates a directory and its parents, unless they exist."""
+        await self._send("PUT", f"directories/{segment(_absolute(path))}", None, path)
+
+    @operation
+    async def move(self, source: str, destination: str, *, overwrite: bool = False) -> None:
+        """Moves or renames a file or a directory, and creates the parents of `destination`, which includes the new name."""
+        body = {"source": _absolute(source), "destination": _absolute(destination), "overwrite": overwrite}
+        await self._send("POST", "move", body, f"{source} -> {destination}")
+
+    @operation
     async def pack(self, directory: str = WORKSPACE) -> bytes:
         """Returns a directory as a tar archive."""
         return (await self._request("GET", directory, format="tar")).content
@@ -137,9 +148,11 @@ class Files(Handle[Mode]):
         await self._request("PUT", directory, file_bytes(archive, "archive"), format="tar")
 
     async def _request(self, method: str, path: str, body: bytes | None = None, **query: Any) -> httpx.Response:
-        if not path:
-            raise file_error("ENOENT", path)
-        route = f"{self._route}/{segment(str(PurePosixPath(WORKSPACE, path)))}"
+        return await self._send(method, f"files/{segment(_absolute(path))}", body, path, **query)
+
+    async def _send(self, method: str, resource: str, body: Mapping[str, Any] | bytes | None, path: str, **query: Any) -> httpx.Response:
+        """`path` is what an error names."""
+        route = f"{self._route}/{resource}"
         headers = {} if method == "GET" else key_header()
         try:
             return await self._transport.request(method, route, body, query={"session_id": self._session_id, **query}, headers=headers)
@@ -147,6 +160,12 @@ class Files(Handle[Mode]):
             if "errno" in error.problem:
                 raise file_error(error.problem["errno"], path) from error
             raise
+
+
+def _absolute(path: str) -> str:
+    if not path:
+        raise file_error("ENOENT", path)
+    return str(PurePosixPath(WORKSPACE, path))
 
 
 def _is_file(response: httpx.Response) -> bool:

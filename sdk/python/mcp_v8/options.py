@@ -36,13 +36,13 @@ class RunOptions(CodeOptions, total=False):
     template: str
     return_files: list[str]
     idempotency_key: str
+    separate_output: bool
 
 
 class CommandOptions(RunOptions, total=False):
     stdin: str | bytes | None
     env: Mapping[str, str] | None
     cwd: str | None
-    separate_output: bool
     keep_processes: bool
 
 

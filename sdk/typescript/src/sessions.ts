@@ -37,7 +37,7 @@ export class Session extends Runner {
     this.name = name;
     this.id = session_id;
     this.#path = `/api/sessions/${segment(name)}`;
-    this.files = new Files(transport, `${this.#path}/files`, session_id);
+    this.files = new Files(transport, this.#path, session_id);
     for (const warning of warnings) console.warn(`mcp-v8: session ${name}: ${warning}`);
   }
 
@@ -148,6 +148,18 @@ export class Files {
     await this.#request("DELETE", path);
   }
 
+  /** Creates a directory and its parents, unless they exist. */
+  async mkdir(path: string): Promise<void> {
+    const route = `${this.#route}/directories/${segment(absolute(path))}`;
+    await this.#transport.request("PUT", route, { headers: keyHeader(), query: { session_id: this.#sessionId } });
+  }
+
+  /** Moves or renames a file or a directory, and creates the parents of `destination`, which includes the new name. */
+  async move(source: string, destination: string, options: { overwrite?: boolean } = {}): Promise<void> {
+    const json = { source: absolute(source), destination: absolute(destination), ...options };
+    await this.#transport.request("POST", `${this.#route}/move`, { json, headers: keyHeader(), query: { session_id: this.#sessionId } });
+  }
+
   /** Returns a directory as a tar archive. */
   async pack(directory = WORKSPACE): Promise<Uint8Array> {
     const response = await this.#request("GET", directory, { format: "tar" });
@@ -160,15 +172,18 @@ export class Files {
   }
 
   #request(method: string, path: string, query?: Query, data?: Contents | Blob): Promise<Response> {
-    if (!path) throw new TypeError("the path is empty");
-    const absolute = path.startsWith("/") ? path : `${WORKSPACE}/${path}`;
-    const names = absolute.split("/").filter((name) => name !== "" && name !== ".");
-    const route = `${this.#route}/${segment(`/${names.join("/")}`)}`;
+    const route = `${this.#route}/files/${segment(absolute(path))}`;
     // `fetch` would send any other value as text, such as "[object Object]".
     const body = method === "PUT" && !(data instanceof Blob) ? checkContents(data, path) : data;
     const headers = method === "GET" ? {} : keyHeader();
     return this.#transport.request(method, route, { body, headers, query: { session_id: this.#sessionId, ...query } });
   }
+}
+
+function absolute(path: string): string {
+  if (!path) throw new TypeError("the path is empty");
+  const names = (path.startsWith("/") ? path : `${WORKSPACE}/${path}`).split("/");
+  return `/${names.filter((name) => name !== "" && name !== ".").join("/")}`;
 }
 
 function isFile(response: Response): boolean {

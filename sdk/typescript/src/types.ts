@@ -51,13 +51,13 @@ export interface RunOptions extends CodeOptions {
   template?: string;
   return_files?: string[];
   idempotency_key?: string;
+  separate_output?: boolean;
 }
 
 export interface CommandOptions extends RunOptions {
   stdin?: Contents;
   env?: Record<string, string>;
   cwd?: string;
-  separate_output?: boolean;
   keep_processes?: boolean;
 }
 

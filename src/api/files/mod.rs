@@ -2,6 +2,7 @@
 
 mod conditions;
 mod range;
+mod tree;
 
 use axum::Json;
 use axum::body::{Body, HttpBody as _};
@@ -44,6 +45,7 @@ pub fn routes() -> OpenApiRouter<Services> {
     OpenApiRouter::default()
         .routes(routes!(list, unpack))
         .routes(routes!(get, put, delete))
+        .merge(tree::routes())
         // Users often write a directory path with a trailing slash.
         .route(
             "/api/sessions/{name}/files/",

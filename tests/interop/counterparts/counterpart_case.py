@@ -16,7 +16,7 @@ from tests.harness.conda_fixtures import conda_program
 from tests.harness.manual import code_block
 from tests.harness.testbed import TIMEOUT_SECS, Node, Process
 
-HOSTS = [f"{name}.example.com" for name in ("api", "hooks", "id", "mcp", "mirror", "packages", "pypi")] + ["n1", "n2", "n3"]
+HOSTS = [f"{name}.example.com" for name in ("api", "hooks", "id", "mcp", "mirror", "packages", "pypi")] + ["balancer", "n1", "n2", "n3"]
 USERS = ("ana", "ben")
 NGINX = conda_program("nginx")
 VENV_BIN = Path(sys.executable).parent

@@ -101,6 +101,17 @@ fn table() -> Vec<Row> {
             ItsUsers,
             Session,
         ),
+        plain(
+            "PUT /api/sessions/{name}/directories/{path}",
+            Users,
+            Nothing,
+        ),
+        (
+            "POST /api/sessions/{name}/move",
+            ItsUsers,
+            Session,
+            json!({"source": "file", "destination": "file", "overwrite": true}),
+        ),
         plain(UNPACK, Users, Nothing),
         (IMPORT, Users, Nothing, none.clone()),
         (

@@ -34,7 +34,7 @@ impl ConsoleBuffer {
     /// Sends all remaining output.
     pub fn end_run(&mut self) {
         if let Some(mut joiner) = self.joiner.take() {
-            joiner.finish(&mut |line| self.lines.push(line));
+            joiner.finish(&mut |line| self.lines.push(whole_line(line)));
         }
         self.flush();
     }
@@ -43,7 +43,7 @@ impl ConsoleBuffer {
     pub fn push(&mut self, line: ConsoleLine) {
         self.bytes += line.text.len() + 1;
         match &mut self.joiner {
-            Some(joiner) => joiner.push(line, &mut |line| self.lines.push(line)),
+            Some(joiner) => joiner.push(line, &mut |line| self.lines.push(whole_line(line))),
             None => self.lines.push(line),
         }
         let due = self.sent_bytes + self.bytes <= EAGER_BYTES
@@ -66,5 +66,13 @@ impl ConsoleBuffer {
         if self.sent_bytes > EAGER_BYTES {
             self.flushed_ns = clock::monotonic_ns();
         }
+    }
+}
+
+/// A node that does not accept chunks gets an unfinished line as a whole one.
+fn whole_line(line: ConsoleLine) -> ConsoleLine {
+    ConsoleLine {
+        is_chunk: false,
+        ..line
     }
 }

@@ -27,5 +27,7 @@ pub use self::escapes::strip_escapes;
 pub use self::features::{Features, Permissions, bounded_list, reachable_hosts};
 pub(crate) use self::python::agent_python_description;
 pub use self::python::{is_traceback, run_python_description};
-pub use self::reply::{ERROR_BYTES_MAX, ModelReply, ReplyText, TEXT_BYTES_MAX, final_report};
+pub use self::reply::{
+    ERROR_BYTES_MAX, ModelReply, ReplyText, TEXT_BYTES_MAX, error_trace, final_report,
+};
 pub(crate) use self::reply::{model_images, unlabelled_text};

@@ -374,7 +374,7 @@ fn warnings(reply: &StoredReply) -> Vec<String> {
 }
 
 /// Renders an error as a console would, with its properties and causes.
-fn error_trace(error: &ExecutionError) -> String {
+pub fn error_trace(error: &ExecutionError) -> String {
     let headline = format!("{}: {}", error.name, error.message);
     let stack = error.stack.as_deref();
     match &stack.map(|stack| super::without_repeated_cause(stack, &error.message)) {

@@ -69,6 +69,8 @@ impl Config {
             cluster: ClusterConfig::new(&settings)?,
             placement: settings.placement.unwrap_or_default(),
             scrub: settings.scrub.unwrap_or_default(),
+            open_webui: settings.open_webui.unwrap_or_default(),
+            dify: settings.dify.unwrap_or_default(),
             http,
             mcp: McpConfig::new(&settings)?,
             models: super::ModelsConfig::new(&settings),

@@ -9,6 +9,7 @@ mod auth;
 mod client_access;
 mod cluster;
 mod commands;
+mod dify;
 mod error;
 mod external_stores;
 mod heap_store;
@@ -22,6 +23,7 @@ mod memory;
 mod models;
 mod net;
 mod node_settings;
+mod open_webui;
 mod packages;
 mod placement;
 mod project_access;
@@ -57,6 +59,7 @@ pub use cluster::blobs::{BlobCopies, BlobsConfig, BlobsTable, BucketConfig, S3Du
 pub use cluster::data_directory::{default_directory, is_own_directory, temporary_directory};
 pub use cluster::error::ClusterError;
 pub use commands::{CommandLimits, CommandsConfig, CommandsError};
+pub use dify::DifyConfig;
 pub use error::Error;
 pub use external_stores::ignored_store_variables;
 pub use heap_store::HeapStore;
@@ -83,6 +86,7 @@ pub use net::network::Network;
 pub use net::secret::{SecretConfig, SecretLocation, SecretSource, SecretText};
 pub use net::{NetConfig, NetLimits, NetRule};
 pub use node_settings::NodeSettings;
+pub use open_webui::OpenWebUiConfig;
 pub use packages::npmrc::Credential;
 pub use packages::{PackagesConfig, PackagesError, is_package_name};
 pub use placement::PlacementConfig;
@@ -135,6 +139,10 @@ pub struct Config {
     pub access: AccessConfig,
     /// The tools offered to MCP clients.
     pub mcp: McpConfig,
+    /// How the chats of Open WebUI are served.
+    pub open_webui: OpenWebUiConfig,
+    /// How the steps of Dify's workflows are run.
+    pub dify: DifyConfig,
     /// The language models that agents use.
     pub models: ModelsConfig,
     /// The MCP servers that user code may call, and the rules for those calls.

@@ -77,6 +77,16 @@ pub struct FileTarget<'a> {
     pub key: Option<String>,
 }
 
+impl FileTarget<'_> {
+    fn single_change(&self, kind: ChangeKind) -> FileInputs {
+        let path = self.path.clone();
+        FileInputs {
+            changes: vec![Change { path, kind }],
+            ..FileInputs::default()
+        }
+    }
+}
+
 /// The result of a write.
 pub struct FileWriteResult {
     /// Whether the write created a new file.
@@ -285,15 +295,42 @@ impl Files {
     ) -> Result<FileWriteResult, Error> {
         // Check first, because the run would create a missing session.
         self.sessions()?.require(caller, target.session).await?;
-        let changes = vec![Change {
-            path: target.path.clone(),
-            kind: ChangeKind::Remove,
-        }];
-        let uploaded = FileInputs {
-            changes,
-            ..FileInputs::default()
-        };
+        let uploaded = target.single_change(ChangeKind::Remove);
         self.change(caller, target, "remove", uploaded).await
+    }
+
+    /// Creates a directory, its parents and the session, unless they exist. The change waits for the session lock.
+    ///
+    /// # Errors
+    /// Fails if the path or one of its parents is a file, or if the run fails.
+    #[boxed]
+    pub async fn create_directory(
+        &self,
+        caller: &Caller,
+        target: FileTarget<'_>,
+    ) -> Result<FileWriteResult, Error> {
+        let uploaded = target.single_change(ChangeKind::Directory);
+        self.change(caller, target, "create", uploaded).await
+    }
+
+    /// Moves a file or a directory to the target's path, and creates its parents. The change waits for the session lock.
+    ///
+    /// # Errors
+    /// Fails if the session or `source` does not exist, if the target exists and may not be overwritten, or if the run
+    /// fails.
+    #[boxed]
+    pub async fn move_to(
+        &self,
+        caller: &Caller,
+        source: FilePath,
+        target: FileTarget<'_>,
+        overwrite: bool,
+    ) -> Result<FileWriteResult, Error> {
+        // Check first, because the run would create a missing session.
+        self.sessions()?.require(caller, target.session).await?;
+        let verb = format!("move {} to", source.absolute());
+        let uploaded = target.single_change(ChangeKind::Move { source, overwrite });
+        self.change(caller, target, &verb, uploaded).await
     }
 
     /// Applies changes whose packs are already stored, and then runs `code`. Returns the new heap.

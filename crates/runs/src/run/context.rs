@@ -40,6 +40,8 @@ pub(super) struct RunContext {
     pub phases: Arc<PhaseTimer>,
     /// The optional features that are announced to the worker.
     pub features_json: String,
+    /// Whether the reply has the console output as separate streams.
+    pub separates_console_output: bool,
     /// The clean-up constructs in the code.
     pub cleanup: CleanupSyntax,
     /// Whether a syntax error would probably mean that the code is Python.
@@ -82,6 +84,10 @@ impl RunContext {
         }?;
         let mut features = node.feature_providers.features_of(scope)?;
         let connections = RunConnections::new(node, scope, &policy, &mut features);
+        let separates_console_output = request.separates_console_output();
+        if separates_console_output {
+            features.announce("separate_output", true.into());
+        }
         let features_json = features.to_json();
         let call_log = Arc::default();
         let calls = match &request.replay_journal {
@@ -127,6 +133,7 @@ impl RunContext {
             call_log,
             client: features.client,
             features_json,
+            separates_console_output,
             cleanup: if limits.script_timeout_ms_max.is_some() || limits.is_python {
                 CleanupSyntax::default()
             } else {

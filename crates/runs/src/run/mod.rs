@@ -10,7 +10,8 @@
 //!
 //! These modules support them:
 //!
-//! * `record`: the state of one execution; `output`: its console output; `restarts`: its attempts that lacked memory.
+//! * `record`: the state of one execution; `output`: its console output; `streams`: its separate output streams.
+//! * `restarts`: the attempts of a run that lacked memory.
 //! * `key`, `marker`: idempotency keys, and the replicated record of a keyed run's side effects.
 //! * `routing_state`, `request_wire`: what accompanies a request between nodes, and their serialized form.
 //! * `cleanup`: warnings about `finally` blocks and disposals that could not run.
@@ -67,6 +68,7 @@ mod script_hints;
 mod side_effects;
 mod slot_holder;
 mod stateful;
+mod streams;
 mod svg;
 mod template;
 mod types;

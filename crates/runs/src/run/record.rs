@@ -22,6 +22,7 @@ use super::key::Key;
 use super::output::{Cursor, Entries, Output};
 use super::restarts::Restarts;
 use super::slot_holder::SlotHolder;
+use super::streams::SeparateStreams;
 use super::{
     Error, Execution, ExecutionId, OutputPage, OutputQuery, RequestSummary, Status, StoredReply,
     outcome,
@@ -76,6 +77,8 @@ struct State {
     output: Output,
     /// Replaces `output` when the execution finishes.
     final_output: Option<Box<Output>>,
+    /// The console output as separate streams, until they move into the reply.
+    streams: Option<Box<SeparateStreams>>,
     not_run: Option<Error>,
     restarts: Restarts,
 }
@@ -134,7 +137,13 @@ impl RunHost for ExecutionRecord {
     }
 
     fn print(&self, line: ConsoleLine) {
-        self.state().output.push(&line);
+        {
+            let mut state = self.state();
+            state.output.push(&line);
+            if let Some(streams) = &mut state.streams {
+                streams.push_console(&line);
+            }
+        }
         self.printed.notify_waiters();
     }
 
@@ -233,6 +242,9 @@ impl ExecutionRecord {
             calls.before_calls = Some(Arc::clone(marker).before_calls(cancel.clone()));
         }
         let output = Output::new(context.limits.output_bytes_max);
+        let streams = context
+            .separates_console_output
+            .then(|| Box::new(SeparateStreams::new(context.limits.output_bytes_max)));
         Self {
             id,
             owner: request.owner.clone(),
@@ -263,6 +275,7 @@ impl ExecutionRecord {
                 },
                 output,
                 final_output: None,
+                streams,
                 not_run: None,
                 restarts: Restarts::default(),
             }),
@@ -295,6 +308,14 @@ impl ExecutionRecord {
     /// together with the final status, because a task's log appends a running execution's output to that of the steps.
     pub fn set_final_output(&self, output: Output) {
         self.state().final_output = Some(Box::new(output));
+    }
+
+    /// Moves the separate streams of the console into a reply that is about to be committed. Otherwise,
+    /// [`Self::finish`] does that.
+    pub fn attach_console_streams(&self, reply: &mut StoredReply) {
+        if let Some(streams) = self.state().streams.take() {
+            streams.attach(reply);
+        }
     }
 
     /// Reports the run's total CPU time so far to the owner's quotas.
@@ -379,6 +400,9 @@ impl ExecutionRecord {
             let has_run = state.execution.started_at_ms.is_some()
                 && end.not_run.is_none()
                 && !end.is_replayed;
+            if let Some(streams) = state.streams.take().filter(|_| has_run) {
+                streams.attach(&mut end.reply);
+            }
             if has_run && self.context.cleanup.is_skipped_by(end.reply.status) {
                 end.reply
                     .warnings

@@ -67,6 +67,8 @@ pub struct RequestWire {
     migrated_session: Option<SessionId>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     access: Option<Arc<ClientAccess>>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    allows_large_code: bool,
 }
 
 impl RequestWire {
@@ -94,6 +96,7 @@ impl RequestWire {
             task: request.task,
             migrated_session: request.migrated_session,
             access: request.access,
+            allows_large_code: request.allows_large_code,
             only_found: routing.is_lookup_only,
             is_handed_over: routing.is_handed_over,
             requires_marker: routing.requires_marker,
@@ -126,6 +129,7 @@ impl RequestWire {
             task: self.task,
             migrated_session: self.migrated_session,
             access: self.access,
+            allows_large_code: self.allows_large_code,
         };
         let routing = RoutingState {
             is_lookup_only: self.only_found,

@@ -280,7 +280,7 @@ impl Runs {
     pub(super) fn limits(&self, request: &ExecutionRequest) -> Result<Limits, Error> {
         let config = &self.inner.config;
         let bytes = request.code.len() as u64;
-        if bytes > config.code_bytes_max {
+        if bytes > config.code_bytes_max && !request.allows_large_code {
             return Err(Error::CodeTooLarge {
                 bytes,
                 bytes_max: config.code_bytes_max,
@@ -292,6 +292,14 @@ impl Runs {
         if uses_tmp || request.script.is_some() {
             self.inner
                 .require_feature(cluster::state::Feature::CommandOptions)?;
+        }
+        if request.separates_console_output() {
+            self.inner
+                .require_feature(cluster::state::Feature::ConsoleStreams)?;
+        }
+        if request.files.as_ref().is_some_and(|files| files.moves()) {
+            self.inner
+                .require_feature(cluster::state::Feature::FileMoves)?;
         }
         match request.language {
             Language::Bash => self.inner.script_limits(request),

@@ -164,6 +164,7 @@ async fn commit_run(
         }
     };
     reply.warnings.extend(overtaking_warning);
+    record.attach_console_streams(&mut reply);
 
     record.context.phases.enter(Phase::Commit);
     let (packs, _references) = workspace.store_packs(&record.owner).await?;

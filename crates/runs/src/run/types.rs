@@ -43,7 +43,7 @@ pub struct ExecutionRequest {
     pub migrated_session: Option<SessionId>,
     /// The files to write before the run and to return after it.
     pub files: Option<Arc<RunFileRequest>>,
-    /// The options of a `bash` run.
+    /// The options of a `bash` run, and `separate_output` for every language.
     pub script: Option<Arc<ScriptOptions>>,
     /// The tools that the caller has declared and runs itself.
     pub client_tools: Option<Arc<ClientTools>>,
@@ -51,6 +51,8 @@ pub struct ExecutionRequest {
     pub idempotency_key: Option<String>,
     /// The caller lets the code run again if an earlier run with its key left a marker and no result.
     pub allows_repeat: bool,
+    /// Exempts the code from `--code-bytes-max`, for a protocol that embeds the input in it. The body's limit remains.
+    pub allows_large_code: bool,
     /// Marks an agent's tool call, which may change the locked workspace but never creates it. No front end sets this.
     pub is_agent_call: bool,
     /// The identity of the caller.
@@ -86,6 +88,7 @@ impl ExecutionRequest {
             client_tools: None,
             idempotency_key: None,
             allows_repeat: false,
+            allows_large_code: false,
             is_agent_call: false,
             principal: caller.principal.clone(),
             role: Some(caller.role),
@@ -107,6 +110,15 @@ impl ExecutionRequest {
             language: self.language,
             prefers_second: self.prefers_second_template(),
         }
+    }
+
+    /// Whether the request asks for the separate streams of JavaScript or Python, which come from the console.
+    pub fn separates_console_output(&self) -> bool {
+        self.language != Language::Bash
+            && self
+                .script
+                .as_ref()
+                .is_some_and(|script| script.separate_output)
     }
 
     /// The role that decides which optional features the run may use. Older nodes and tasks do not record one.

@@ -51,7 +51,7 @@ pub struct RunAttachments {
     /// The first few files that a run without a session wrote and did not return.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub discarded: Vec<String>,
-    /// The output of a `bash` run with `separate_output`.
+    /// The output of a run with `separate_output`.
     #[serde(skip_serializing_if = "OutputStreams::is_absent")]
     pub streams: OutputStreams,
     /// The processes that continue after a `bash` run.
@@ -75,7 +75,7 @@ impl WrittenFiles {
     }
 }
 
-/// The exact output of a command, if the request asked for it.
+/// The exact output of a run, if the request asked for it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutputStreams {
     /// Standard output.

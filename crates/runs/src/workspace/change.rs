@@ -63,6 +63,13 @@ pub enum ChangeKind {
         /// The path of the existing file.
         target: FilePath,
     },
+    /// The file or directory that was at another path.
+    Move {
+        /// Its path before the change.
+        source: FilePath,
+        /// Whether it may replace a file or an empty directory.
+        overwrite: bool,
+    },
     /// Nothing: the path is removed.
     Remove,
 }

@@ -44,8 +44,13 @@ impl Workspace {
         let request = self.file_request.as_deref();
         if request.is_some_and(|it| it.has_changes()) {
             let json = done.handed.as_ref().and_then(|it| it.changed.as_deref());
+            let unanswered = if request.is_some_and(|request| request.moves()) {
+                Refusal::NoMoves
+            } else {
+                Refusal::NoFiles
+            };
             let changed: Result<ChangeResult, Refusal> =
-                serde_json::from_str(json.unwrap_or_default()).map_err(|_| Refusal::NoFiles)?;
+                serde_json::from_str(json.unwrap_or_default()).map_err(|_| unanswered)?;
             delivered.created = changed?.created;
         }
         if done.paused.is_none() && request.is_some_and(|it| !it.returned.is_empty()) {

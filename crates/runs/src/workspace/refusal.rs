@@ -45,6 +45,12 @@ pub enum Refusal {
          `mcp-v8 session migrate SESSION`), or its code has replaced globals that `node:fs` needs"
     )]
     NoFiles,
+    /// The worker returned no valid response to a move.
+    #[error(
+        "the session runs in the engine of 0.6.0 or earlier, in which only code can move a file; run \
+         `mcp-v8 session migrate SESSION`, or `fs.renameSync` in the session"
+    )]
+    NoMoves,
 }
 
 /// The form in which a worker reports the error.
@@ -90,7 +96,7 @@ impl CallerError for Refusal {
             Self::Kind { .. } => ErrorCode::FileConflict,
             Self::Changed { .. } => ErrorCode::FileChanged,
             Self::Full { .. } => ErrorCode::WorkspaceFull,
-            Self::NoFiles => ErrorCode::EngineUnavailable,
+            Self::NoFiles | Self::NoMoves => ErrorCode::EngineUnavailable,
         }
     }
 
@@ -99,7 +105,7 @@ impl CallerError for Refusal {
             Self::NotFound { .. } => Some("ENOENT"),
             Self::Kind { errno, .. } => Some(errno),
             Self::Full { .. } => Some("ENOSPC"),
-            Self::Changed { .. } | Self::NoFiles => None,
+            Self::Changed { .. } | Self::NoFiles | Self::NoMoves => None,
         }
     }
 
@@ -109,7 +115,7 @@ impl CallerError for Refusal {
             Self::Kind { .. } => "remove the conflicting file or directory, or use another path",
             Self::Changed { .. } => "read the file again, then retry if the change still applies",
             Self::Full { .. } => "remove unneeded files, for example with `fs.rmSync`",
-            Self::NoFiles => {
+            Self::NoFiles | Self::NoMoves => {
                 "`mcp-v8 session migrate SESSION` moves the session to the server's current engine"
             }
         })

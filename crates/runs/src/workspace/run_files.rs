@@ -55,6 +55,12 @@ impl RunFileRequest {
             .sum()
     }
 
+    /// Whether any change is a move, which older nodes and engines lack.
+    pub(crate) fn moves(&self) -> bool {
+        let mut changes = self.uploaded.changes.iter();
+        changes.any(|change| matches!(change.kind, super::ChangeKind::Move { .. }))
+    }
+
     /// Whether any path is in `/tmp`, which older nodes reject.
     pub(crate) fn uses_tmp(&self) -> bool {
         let changed = self.uploaded.changes.iter().map(|change| &change.path);

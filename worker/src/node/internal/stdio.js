@@ -38,7 +38,8 @@ const upon = (print, fd) => {
     write(chunk, encoding, callback) {
       const text = rest + (typeof chunk === "string" ? chunk : decoder.write(chunk));
       // A command's output arrives in arbitrary chunks, so a pause between two writes must not end the line.
-      if (commandActivity.lastRun === host.shared[internal.RUN]) {
+      // Separate streams are exact, so it must not end one there either.
+      if (commandActivity.lastRun === host.shared[internal.RUN] || internal.features().separate_output === true) {
         rest = "";
         if (!hasEndHook) internal.onRunEnd(endChunks);
         hasEndHook = true;

@@ -635,6 +635,12 @@ settings! {
     /// The `[scrub]` table of the configuration file.
     #[arg(skip)]
     scrub: crate::config::ScrubConfig,
+    /// The `[open-webui]` table of the configuration file.
+    #[arg(skip)]
+    open_webui: crate::config::OpenWebUiConfig,
+    /// The `[dify]` table of the configuration file.
+    #[arg(skip)]
+    dify: crate::config::DifyConfig,
     /// The `[templates]` table of the configuration file.
     #[arg(skip)]
     templates: crate::config::TemplatesTable,

@@ -71,7 +71,8 @@ impl Default for RunCommands {
 
 impl RunCommands {
     pub fn new(node: &Inner, run: &RunScope<'_>, calls: &CallMode, output_bytes_max: u64) -> Self {
-        let script = run.request.script.clone();
+        let is_bash = run.request.language == super::Language::Bash;
+        let script = run.request.script.clone().filter(|_| is_bash);
         let is_granted = run
             .grant
             .is_none_or(|grant| grant.config.commands.is_some());

@@ -1,4 +1,4 @@
-//! The options of a `bash` run, and the exact output streams that it can ask for.
+//! The options of a `bash` run. One of them, `separate_output`, applies to every language.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,8 +7,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::protocol::Events;
+use crate::run::streams::SeparateStreams;
 use crate::run::{Language, StoredReply};
-use crate::workspace::{FileContents, OutputStreams};
+use crate::workspace::FileContents;
 
 /// Maximum total size of `env`, which is the kernel's limit on one variable.
 const ENV_BYTES_MAX: usize = 128 << 10;
@@ -24,7 +25,7 @@ pub struct ScriptOptions {
     pub env: BTreeMap<String, String>,
     /// The working directory of this run only, absolute or relative to `/workspace`.
     pub cwd: Option<String>,
-    /// Whether the reply has standard output and standard error separately.
+    /// Whether the reply has standard output and standard error separately. It applies to every language.
     pub separate_output: bool,
     /// Whether the processes that the script leaves behind continue.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -37,9 +38,14 @@ pub struct ScriptOptions {
 /// The options of a `bash` run are invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScriptOptionsError {
-    /// The named option is set for JavaScript or TypeScript.
+    /// The named option is set for another language.
     #[error("`{0}` applies only to the language `bash`")]
     Language(&'static str),
+    /// A task in another language asks for separate streams, which the steps of a durable program do not store.
+    #[error(
+        "in a task, `separate_output` applies only to the language `bash`; use a run, or write to files"
+    )]
+    SeparateOutputInTask,
     /// The named variable is invalid.
     #[error(
         "`env` has the invalid variable {0:?}: a name must not be empty or contain `=`, and NUL is not allowed"
@@ -60,6 +66,7 @@ impl ScriptOptionsError {
             Self::Language(field) => field,
             Self::Variable(_) | Self::EnvTooLarge => "env",
             Self::Directory => "cwd",
+            Self::SeparateOutputInTask => "separate_output",
         }
     }
 }
@@ -68,19 +75,20 @@ impl ScriptOptions {
     /// Validates the options of a request. Returns `None` if none is set.
     ///
     /// # Errors
-    /// An option is invalid, or is set for another language than `bash`.
+    /// An option is invalid, or does not apply to the language.
     pub fn validate(self, language: Language) -> Result<Option<Arc<Self>>, ScriptOptionsError> {
-        let fields = [
+        if self == Self::default() {
+            return Ok(None);
+        }
+        let bash_fields = [
             ("stdin", self.stdin.is_some()),
             ("env", !self.env.is_empty()),
             ("cwd", self.cwd.is_some()),
-            ("separate_output", self.separate_output),
             ("keep_processes", self.keep_processes),
         ];
-        let Some((field, _)) = fields.into_iter().find(|(_, is_set)| *is_set) else {
-            return Ok(None);
-        };
-        if language != Language::Bash {
+        if language != Language::Bash
+            && let Some((field, _)) = bash_fields.into_iter().find(|(_, is_set)| *is_set)
+        {
             return Err(ScriptOptionsError::Language(field));
         }
         if self.env_bytes() > ENV_BYTES_MAX {
@@ -131,40 +139,12 @@ impl ScriptOptions {
     }
 }
 
-/// A `bash` run with options. The node collects its streams, so that they survive a timeout, which kills the worker.
+/// A `bash` run with options.
 pub(super) struct ScriptRun {
     pub options: Arc<ScriptOptions>,
     /// Whether the worker has asked for the options. An older engine would ignore them.
     pub is_acknowledged: bool,
-    stream_bytes_max: usize,
-    stdout: CapturedStream,
-    stderr: CapturedStream,
-}
-
-#[derive(Default)]
-struct CapturedStream {
-    bytes: Vec<u8>,
-    is_truncated: bool,
-}
-
-impl CapturedStream {
-    fn push(&mut self, chunk: &[u8], bytes_max: usize) {
-        let length = chunk.len().min(bytes_max - self.bytes.len());
-        self.bytes.extend_from_slice(&chunk[..length]);
-        self.is_truncated |= length < chunk.len();
-    }
-
-    fn into_contents(mut self) -> FileContents {
-        // Text stays text if the limit falls inside a character.
-        if self.is_truncated
-            && let Err(error) = std::str::from_utf8(&self.bytes)
-            && error.error_len().is_none()
-        {
-            self.bytes.truncate(error.valid_up_to());
-        }
-        self.bytes.shrink_to_fit();
-        self.bytes.into()
-    }
+    streams: SeparateStreams,
 }
 
 impl ScriptRun {
@@ -172,9 +152,7 @@ impl ScriptRun {
         Self {
             options,
             is_acknowledged: false,
-            stream_bytes_max: usize::try_from(stream_bytes_max).unwrap_or(usize::MAX),
-            stdout: CapturedStream::default(),
-            stderr: CapturedStream::default(),
+            streams: SeparateStreams::new(stream_bytes_max),
         }
     }
 
@@ -196,8 +174,8 @@ impl ScriptRun {
         for &(fd, length) in &events.output {
             let chunk = rest.split_to(length);
             match fd {
-                1 => self.stdout.push(&chunk, self.stream_bytes_max),
-                2 => self.stderr.push(&chunk, self.stream_bytes_max),
+                1 => self.streams.stdout.push(&chunk),
+                2 => self.streams.stderr.push(&chunk),
                 _ => {}
             }
         }
@@ -205,21 +183,8 @@ impl ScriptRun {
 
     /// Adds the streams to the run's reply, if the request asked for them and the script has started.
     pub fn attach_streams(self, reply: &mut StoredReply) {
-        if !(self.options.separate_output && self.is_acknowledged) {
-            return;
+        if self.options.separate_output && self.is_acknowledged {
+            self.streams.attach(reply);
         }
-        for (name, stream) in [("stdout", &self.stdout), ("stderr", &self.stderr)] {
-            if stream.is_truncated {
-                reply.warnings.push(format!(
-                    "{name} was truncated after {} bytes; raise `output_bytes`, or write to a file",
-                    self.stream_bytes_max
-                ));
-            }
-        }
-        Arc::make_mut(reply.delivered.get_or_insert_default()).streams = OutputStreams {
-            is_truncated: self.stdout.is_truncated || self.stderr.is_truncated,
-            stdout: Some(self.stdout.into_contents()),
-            stderr: Some(self.stderr.into_contents()),
-        };
     }
 }

@@ -71,6 +71,7 @@ impl Fixture {
                     connections: crate::run::connections::RunConnections::closed(),
                     call_log: Arc::default(),
                     features_json: String::new(),
+                    separates_console_output: false,
                     cleanup: Default::default(),
                     workspace: Weak::new(),
                 };

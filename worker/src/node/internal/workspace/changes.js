@@ -2,19 +2,20 @@
 
 const { ROOT } = require("internal:cwd");
 const { resize, stored } = require("internal:workspace/contents");
-const { discardLog, tagOf } = require("internal:workspace/database_logs");
-const { EACCES, EISDIR, ENOENT, ENOTDIR, because } = require("internal:workspace/failures");
+const { LOG_SUFFIX, discardLog, isLog, tagOf } = require("internal:workspace/database_logs");
+const { EACCES, EEXIST, EINVAL, EISDIR, ENOENT, ENOTDIR, because } = require("internal:workspace/failures");
 const { makeFile, touchContents } = require("internal:workspace/nodes");
 const { FOLLOW, MAKE, NAME, find, get } = require("internal:workspace/paths");
 const tree = require("internal:workspace/tree");
 const written = require("internal:workspace/written");
-const { ObjectSetPrototypeOf, StringPrototypeIndexOf, StringPrototypeSlice } = internal.primordials;
+const { ObjectHasOwn, ObjectSetPrototypeOf, StringPrototypeIndexOf, StringPrototypeSlice } = internal.primordials;
 
 // This module loads after user code, which may have put a read-only property with an export's name on `Object.prototype`.
 ObjectSetPrototypeOf(exports, null);
 
 const CHANGED = { code: "changed", text: "" };
 const MOUNTED = because(EACCES, "a symbolic link points into a mounted directory");
+const INTO_ITSELF = because(EINVAL, "a directory cannot be moved into itself");
 
 /** Where a path of the workspace leads. @param {string} path */
 const placeOf = (path, last) => {
@@ -58,6 +59,17 @@ const check = ({ if_match: wanted, if_none_match: unwanted } = {}, node) => {
   if ((wanted && !is(wanted)) || (unwanted && is(unwanted))) throw CHANGED;
 };
 
+/** The entry that a move starts from. Its failures name that path instead of the destination. @param {string} path */
+const sourceOf = (path) => {
+  try {
+    const place = placeOf(path, NAME);
+    if (place.node === undefined) throw ENOENT;
+    return place;
+  } catch (/** @type {any} */ failure) {
+    throw failure.text === undefined ? failure : { __proto__: null, code: failure.code, text: failure.text, source: path };
+  }
+};
+
 /** Each tells whether it has made what was not there. */
 const kinds = {
   file({ path, parts, tag, mode, modified_ms: modifiedMs }, conditions) {
@@ -79,6 +91,20 @@ const kinds = {
   directory: ({ path }) => void makeWay(`${path}/`),
   link: ({ path, target }) => void tree.makeLink(target, clearFor(path)),
   hard_link: ({ path, target }) => void (path !== target && tree.link(`${ROOT}/${target}`, clearFor(path))),
+  move({ path, source, overwrite }) {
+    const { directory, name, node } = sourceOf(source);
+    if (node.entries !== null && StringPrototypeIndexOf(path, `${source}/`) === 0) throw INTO_ITSELF;
+    makeWay(path);
+    const replaced = placeOf(path, NAME).node;
+    if (replaced !== undefined && !overwrite) throw EEXIST;
+    if (replaced === node) return;
+    if (replaced?.links === 1) discardLog(replaced, `${ROOT}/${path}`);
+    tree.move(`${ROOT}/${source}`, `${ROOT}/${path}`);
+    // SQLite finds a database's latest transactions by the name of its log.
+    if (node.contents !== null && isLog(directory.entries.get(name + LOG_SUFFIX))) {
+      tree.move(`${ROOT}/${source}${LOG_SUFFIX}`, `${ROOT}/${path}${LOG_SUFFIX}`);
+    }
+  },
   remove({ path }, conditions) {
     const { node } = placeOf(path, NAME);
     if (node === undefined) throw ENOENT;
@@ -103,7 +129,7 @@ exports.change = ({ changes, conditions }) => {
     try {
       created = kinds[change.kind](change, conditions) === true;
     } catch (failure) {
-      return refusal(change.path, failure);
+      return refusal(ObjectHasOwn(failure, "source") ? failure.source : change.path, failure);
     }
   }
   written.skip();

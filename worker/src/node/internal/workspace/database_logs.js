@@ -69,12 +69,19 @@ exports.tagOf = (node) => {
   return log === undefined ? nodes.tagOf(node) : `${nodes.tagOf(node)}-${log.checksum[0]}-${log.checksum[1]}`;
 };
 
+/** @param {NonNullable<Node["contents"]>} contents @param {number} magic */
+const hasMagic = (contents, magic) => {
+  const start = new Uint8Array(3);
+  read(contents, 0, start);
+  return ((start[0] << 16) | (start[1] << 8) | start[2]) === magic;
+};
+
+/** Whether a file is a write-ahead log. @param {Node | undefined} file */
+exports.isLog = (file) => !!file?.contents && hasMagic(file.contents, LOG_MAGIC);
+
 /** Empties a file that an open connection has written. @param {Node | undefined} file @param {number} magic */
 const discardIfOpen = (file, magic) => {
-  if (!file?.contents || file.opened === 0 || file.tag !== null) return;
-  const start = new Uint8Array(3);
-  read(file.contents, 0, start);
-  if (((start[0] << 16) | (start[1] << 8) | start[2]) !== magic) return;
+  if (!file?.contents || file.opened === 0 || file.tag !== null || !hasMagic(file.contents, magic)) return;
   resize(file.contents, 0);
   nodes.touchContents(file);
 };

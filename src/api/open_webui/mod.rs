@@ -1,0 +1,124 @@
+//! The routes under `/open-webui`, which follow Open WebUI's terminal protocol. They are not part of our OpenAPI document.
+//!
+//! Open WebUI forwards any method, path and query from any of its people to this prefix, with its own key. It sets
+//! only the headers itself. Therefore:
+//!
+//! * A handler reaches the services only through [`RequestedChat`], which takes the session from those headers.
+//! * Every other path under the prefix is a 404. Middleware must not rewrite such a path, or apply `?owner=` to it.
+//! * Responses appear on Open WebUI's origin, so none may run a script or be cached.
+//!
+//! `tools` has the model's tools, `document` describes them, `pane` serves the file pane, and `upload` parses its forms.
+
+mod document;
+mod pane;
+mod tools;
+mod upload;
+
+use axum::extract::{FromRequestParts, Request, State};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue, header};
+use axum::middleware::map_response;
+use axum::response::Response;
+use axum::routing::{any, get};
+use axum::{Json, Router};
+use common::audit::AuditNote;
+use common::caller::Caller;
+use common::error_code::ErrorCode;
+use runs::workspace::FilePath;
+use serde_json::{Value, json};
+use service::Services;
+use service::chats::{self, Chat, ChatId};
+
+use super::Problem;
+
+const PREFIX: &str = "/open-webui";
+const DOCUMENT_PATH: &str = "/open-webui/openapi.json";
+const CONFIG_PATH: &str = "/open-webui/api/config";
+/// Open WebUI reads these before any person has signed in. They reveal only which languages are enabled.
+pub const PUBLIC_PATHS: [&str; 2] = [DOCUMENT_PATH, CONFIG_PATH];
+const USER_HEADER: &str = "x-user-id";
+/// `X-Session-Id` is no substitute, because an upload to a new chat can lack it.
+const CONTEXT_HEADER: &str = "x-terminal-context-id";
+
+pub fn router() -> Router<Services> {
+    Router::new()
+        .route(DOCUMENT_PATH, get(describe_tools))
+        .route(CONFIG_PATH, get(features))
+        .route("/open-webui/system", get(system_prompt))
+        .merge(tools::router())
+        .merge(pane::router())
+        .route(PREFIX, any(unsupported))
+        .route("/open-webui/", any(unsupported))
+        .route("/open-webui/{*rest}", any(unsupported))
+        .layer(map_response(confine))
+}
+
+/// Whether Open WebUI may have forwarded a request with this path from one of its people.
+pub fn is_under_prefix(path: &str) -> bool {
+    path.strip_prefix(PREFIX)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// The chat that the request's headers name.
+struct RequestedChat(Chat);
+
+impl FromRequestParts<Services> for RequestedChat {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &Services) -> Result<Self, Problem> {
+        let user = single_header(&parts.headers, USER_HEADER)?.ok_or_else(|| {
+            Problem::invalid(USER_HEADER, "the request has no X-User-Id header")
+                .hint("add this server in Open WebUI's admin settings, not in a person's own")
+        })?;
+        let id = ChatId::new(user, single_header(&parts.headers, CONTEXT_HEADER)?)?;
+        let chat = Chat::new(state.clone(), Caller::of_request(parts), id);
+        AuditNote::update_current(|entry| entry.target.session = Some(chat.session().to_owned()));
+        Ok(Self(chat))
+    }
+}
+
+fn single_header<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Problem> {
+    let mut values = headers.get_all(name).iter();
+    match (values.next().map(HeaderValue::to_str), values.next()) {
+        (None, _) => Ok(None),
+        (Some(Ok(value)), None) => Ok(Some(value)),
+        _ => Err(Problem::invalid(
+            name,
+            format!("the header {name} must appear once, and be ASCII text"),
+        )),
+    }
+}
+
+fn parse_path(text: &str) -> Result<FilePath, chats::Error> {
+    Ok(chats::parse_path(text)?)
+}
+
+async fn confine(mut response: Response) -> Response {
+    let fixed = [
+        (header::CONTENT_SECURITY_POLICY, "sandbox"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        // All people and chats use the same URLs.
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    let headers = fixed.map(|(name, value)| (name, HeaderValue::from_static(value)));
+    response.headers_mut().extend(headers);
+    response
+}
+
+async fn describe_tools(State(state): State<Services>) -> Json<Value> {
+    Json(document::of(&state.config))
+}
+
+async fn features() -> Json<Value> {
+    Json(json!({"features": {"terminal": false, "notebooks": false, "system": true}}))
+}
+
+async fn system_prompt(RequestedChat(chat): RequestedChat) -> Result<Json<Value>, Problem> {
+    Ok(Json(json!({"prompt": chat.prompt().await?})))
+}
+
+async fn unsupported(request: Request) -> Problem {
+    let detail = format!("this server does not support {}", request.uri().path());
+    Problem::new(ErrorCode::NotFound, detail)
+        .hint("`mcp-v8 docs open-webui` lists what Open WebUI can use")
+}

@@ -1,0 +1,94 @@
+//! Streams the one file of a `multipart/form-data` upload.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use axum::body::Body;
+use axum::http::{HeaderMap, header};
+use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
+use multer::{Field, Multipart};
+
+use crate::api::Problem;
+use crate::api::disposition::Disposition;
+use crate::api::parts::malformed;
+
+const ONE_FILE: &str = "it must have exactly one part, a file named `file`";
+
+pub(super) struct UploadedFile {
+    /// The file's name, without directories.
+    pub name: String,
+    /// Fails at its end unless the form is complete and has nothing else, so that no part is lost silently.
+    pub contents: BoxStream<'static, io::Result<Bytes>>,
+}
+
+impl UploadedFile {
+    /// Reads the form up to the file's contents. The parser buffers at most about `buffer_bytes_max` bytes.
+    pub async fn open(
+        headers: &HeaderMap,
+        body: Body,
+        buffer_bytes_max: usize,
+    ) -> Result<Self, Problem> {
+        let kind = headers.get(header::CONTENT_TYPE);
+        let kind = kind.and_then(|kind| kind.to_str().ok());
+        let boundary = multer::parse_boundary(kind.unwrap_or_default()).map_err(malformed)?;
+        let buffered_bytes = Arc::new(AtomicUsize::new(0));
+        let chunks = bounded(body, Arc::clone(&buffered_bytes), buffer_bytes_max);
+        let mut form = Multipart::new(chunks, boundary);
+        let part = form.next_field().await.map_err(malformed)?;
+        let part = part.ok_or_else(|| malformed(ONE_FILE))?;
+        let name = file_name(&part)?;
+        let contents = part.map_err(io::Error::other).inspect_ok(move |chunk| {
+            buffered_bytes.fetch_sub(chunk.len(), Ordering::Relaxed);
+        });
+        // The parser continues only once the part has been dropped, which `chain` does when it ends.
+        let rest = stream::once(async move {
+            match form.next_field().await.map_err(io::Error::other)? {
+                None => Ok(Bytes::new()),
+                Some(_) => Err(io::Error::other(format!("invalid form: {ONE_FILE}"))),
+            }
+        });
+        Ok(Self {
+            name,
+            contents: contents.chain(rest).boxed(),
+        })
+    }
+}
+
+/// The parser reads for as long as data is ready. This pauses it after each chunk, and counts what it holds.
+fn bounded(
+    body: Body,
+    buffered_bytes: Arc<AtomicUsize>,
+    bytes_max: usize,
+) -> BoxStream<'static, io::Result<Bytes>> {
+    let chunks = body.into_data_stream().map_err(io::Error::other);
+    let counted = chunks.and_then(move |chunk| {
+        let earlier_bytes = buffered_bytes.fetch_add(chunk.len(), Ordering::Relaxed);
+        async move {
+            if earlier_bytes > bytes_max {
+                return Err(io::Error::other(format!(
+                    "the form has more than {bytes_max} bytes outside its file"
+                )));
+            }
+            tokio::task::yield_now().await;
+            Ok(chunk)
+        }
+    });
+    counted.boxed()
+}
+
+fn file_name(part: &Field<'_>) -> Result<String, Problem> {
+    let disposition = part.headers().get(header::CONTENT_DISPOSITION);
+    let disposition = disposition.map_or(&[][..], |value| value.as_bytes());
+    let disposition =
+        str::from_utf8(disposition).map_err(|_| malformed("the file's name is not valid UTF-8"))?;
+    let disposition = Disposition::parse(disposition).map_err(malformed)?;
+    let path = disposition.file_name.filter(|_| disposition.name == "file");
+    let path = path.ok_or_else(|| malformed(ONE_FILE))?;
+    match path.rsplit('/').next() {
+        None | Some("" | "." | "..") => Err(malformed(format!("{path:?} is not a file's name"))),
+        Some(name) => Ok(name.to_owned()),
+    }
+}

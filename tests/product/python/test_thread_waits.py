@@ -19,6 +19,14 @@ class ThreadWaits(PythonTest):
         for call in "select.select([], [], [], 0.2)", "select.poll().poll(200)":
             self.assert_quiet_result(f"import select; start = time.monotonic(); {call}; time.monotonic() - start >= 0.19", True)
 
+    def test_asyncio_times_out_a_wait_for_a_pool(self):
+        code = """
+            def slow():
+                return asyncio.wrap_future(ThreadPoolExecutor().submit(lambda: time.sleep(0.3) or "done"))
+            outcomes = await asyncio.gather(asyncio.wait_for(slow(), 0.05), return_exceptions=True)
+            [type(outcomes[0]).__name__, await asyncio.wait_for(slow(), 20)]"""
+        self.assert_quiet_result(code, ["TimeoutError", "done"])
+
     def test_differences_warn(self):
         pool = "pool = ThreadPoolExecutor(1); slow = pool.submit(time.sleep, 0.2)\n"
         for code, warning in (

@@ -61,6 +61,14 @@ class FinishedFuture(Future[Any]):
         self.check_timeout(timeout)
         return super().exception()
 
+    def add_done_callback(self, fn: Callable[[Self], object]) -> None:  # type: ignore[override]
+        """`asyncio.wrap_future` waits through a callback. Delaying it lets the timeouts of asyncio expire."""
+        left_secs = self.end_time - _threaded_time()
+        if left_secs > SIMULTANEOUS_SECS and getattr(fn, "__module__", None) == "asyncio.futures":
+            sys.modules["asyncio"].get_event_loop().call_later(left_secs, fn, self)
+        else:
+            super().add_done_callback(fn)  # type: ignore[arg-type]
+
     def cancel(self) -> bool:
         # `Executor.map` cancels each future after it has read the result.
         if is_user_code(sys._getframe().f_back):

@@ -50,6 +50,23 @@ def test_each_stream_is_limited(api):
     assert (*streams(run), run["streams_truncated"]) == ("€" * 341, "whole\n", True)
 
 
+def test_a_long_console_call_is_whole(api):
+    # A surrogate pair lies across the first million characters.
+    text = "x" + "😀" * 600_000
+    calls = {
+        "console.log(text)": (f"{text}\n", ""),
+        "console.warn(text)": ("", f"{text}\n"),
+        "console.log('a', text, 1)": (f"a {text} 1\n", ""),
+        "console.log('<%s>', text, [1])": (f"<{text}> [ 1 ]\n", ""),
+        "console.log('%j', text)": (f'"{text}"\n', ""),
+        "console.group(); console.info(text)": (f"  {text}\n", ""),
+    }
+    for call, expected in calls.items():
+        run = api.run(f"const text = 'x' + '😀'.repeat(600_000); {call}", separate_output=True, output_bytes=3_000_000)
+        is_whole = streams(run) == expected
+        assert is_whole, call
+
+
 def test_a_child_process_keeps_its_own_streams(api):
     code = "console.log(require('child_process').execSync('echo child', { encoding: 'utf8' }).toUpperCase().trim())"
     assert streams(api.run(code, separate_output=True)) == ("CHILD\n", "")

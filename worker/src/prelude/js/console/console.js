@@ -3,11 +3,11 @@
 const {
   ErrorCaptureStackTrace, Map, MapPrototypeDelete, MapPrototypeGet, MapPrototypeHas,
   MapPrototypeSet, MathFloor, MathMin, NumberPrototypeToFixed, ObjectCreate, ObjectDefineProperty,
-  ObjectPrototype, ReflectOwnKeys, StringPrototypeIndexOf, StringPrototypePadStart,
+  ObjectPrototype, ReflectOwnKeys, StringPrototypeCharCodeAt, StringPrototypeIndexOf, StringPrototypePadStart,
   StringPrototypeRepeat, StringPrototypeSlice, SymbolIterator, SymbolToStringTag, define,
   defineGlobal, iterate, list,
 } = internal.primordials;
-const { cutText, indentLines } = internal.text;
+const { TEXT_CHARS_MAX, callCharsMax, cutText, indentLines, isSurrogateHigh } = internal.text;
 const { LEFT, errorStackOf, format, inspect, tableText } = internal;
 const { nowMs, print, shared, timeOriginMs } = host;
 
@@ -22,11 +22,23 @@ let muted = false;
 const counts = new Map();
 const starts = new Map();
 
+// Keeps a long text below the size limit of a frame. A chunk belongs to one of the two streams.
+const printInChunks = (level, text) => {
+  const stream = level < LEVEL.warn ? LEVEL.log : LEVEL.error;
+  for (let start = 0, end = 0; start < text.length; start = end) {
+    end = start + TEXT_CHARS_MAX;
+    if (isSurrogateHigh(StringPrototypeCharCodeAt(text, end - 1))) end++;
+    print(stream, StringPrototypeSlice(text, start, end), true);
+  }
+};
+
 const write = (level, text) => {
   if (muted) return;
   // What was written without a newline comes before.
   if (internal.flushOutput !== undefined) internal.flushOutput();
-  print(level, margin === "" ? text : cutText(margin + indentLines(text, margin)));
+  const indented = margin === "" ? text : cutText(margin + indentLines(text, margin), callCharsMax());
+  if (indented.length > TEXT_CHARS_MAX && callCharsMax() > TEXT_CHARS_MAX) printInChunks(level, `${indented}\n`);
+  else print(level, indented);
 };
 
 const setGroups = (count) => {

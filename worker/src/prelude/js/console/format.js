@@ -5,7 +5,7 @@ const {
   StringPrototypeCharCodeAt, StringPrototypeIncludes, StringPrototypeIndexOf,
   StringPrototypeSlice, StringPrototypeValueOf, list,
 } = internal.primordials;
-const { TEXT_CHARS_MAX, cutText, numberText, plural } = internal.text;
+const { TEXT_CHARS_MAX, callCharsMax, cutText, numberText, plural } = internal.text;
 const { inspectInto, newInspection } = internal;
 const { typeTag } = host;
 
@@ -14,8 +14,9 @@ const SHALLOW = 0;
 
 const bare = (state, value) => {
   if (typeof value === "string") {
-    const text = cutText(value);
-    state.charsLeft -= text.length;
+    const charsMax = callCharsMax();
+    const text = cutText(value, charsMax);
+    if (charsMax === TEXT_CHARS_MAX) state.charsLeft -= text.length;
     return text;
   }
   return inspectInto(state, value);
@@ -45,7 +46,7 @@ const toNumber = (value) => +value;
 const toInteger = (value) => NumberParseInt(`${value}`, 10);
 const toFloat = (value) => NumberParseFloat(`${value}`);
 
-const jsonText = (value) => internal.boundedJson(value, TEXT_CHARS_MAX) ?? "undefined";
+const jsonText = (value) => internal.boundedJson(value, callCharsMax()) ?? "undefined";
 
 const directive = (state, letter, value) => {
   switch (letter) {
@@ -89,8 +90,9 @@ const format = (args, from = 0) => {
   const count = args.length;
   if (count === from) return "";
   const first = args[from];
+  const charsMax = callCharsMax();
   // The common call needs no state.
-  if (count === from + 1 && typeof first === "string") return cutText(first);
+  if (count === from + 1 && typeof first === "string") return cutText(first, charsMax);
 
   const state = newInspection();
   let text = "";
@@ -118,14 +120,14 @@ const format = (args, from = 0) => {
     }
   }
   for (let i = next; i < count; i++) {
-    if (state.charsLeft < 0 || text.length > TEXT_CHARS_MAX) {
+    if (state.charsLeft < 0 || text.length > charsMax) {
       text += ` ... ${plural(count - i, "argument")}`;
       break;
     }
     const shown = bare(freshLine(state), args[i]);
     text += i === from ? shown : ` ${shown}`;
   }
-  return cutText(text);
+  return cutText(text, charsMax);
 };
 
 internal.format = format;

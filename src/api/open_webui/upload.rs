@@ -58,25 +58,27 @@ impl UploadedFile {
 }
 
 /// The parser reads for as long as data is ready. This pauses it after each chunk, and counts what it holds.
+///
+/// The pause must follow the chunk: the parser rejects a form whose first boundary arrives together with its end,
+/// after it has already searched once.
 fn bounded(
     body: Body,
     buffered_bytes: Arc<AtomicUsize>,
     bytes_max: usize,
 ) -> BoxStream<'static, io::Result<Bytes>> {
     let chunks = body.into_data_stream().map_err(io::Error::other);
-    let counted = chunks.and_then(move |chunk| {
-        let earlier_bytes = buffered_bytes.fetch_add(chunk.len(), Ordering::Relaxed);
-        async move {
-            if earlier_bytes > bytes_max {
-                return Err(io::Error::other(format!(
-                    "the form has more than {bytes_max} bytes outside its file"
-                )));
-            }
-            tokio::task::yield_now().await;
-            Ok(chunk)
+    let counted = chunks.map(move |chunk| {
+        let chunk = chunk?;
+        if buffered_bytes.fetch_add(chunk.len(), Ordering::Relaxed) > bytes_max {
+            return Err(io::Error::other(format!(
+                "the form has more than {bytes_max} bytes outside its file"
+            )));
         }
+        Ok(chunk)
     });
-    counted.boxed()
+    let pause = || stream::once(tokio::task::yield_now()).flat_map(|()| stream::empty());
+    let paced = counted.flat_map(move |chunk| stream::iter([chunk]).chain(pause()));
+    paced.boxed()
 }
 
 fn file_name(part: &Field<'_>) -> Result<String, Problem> {

@@ -173,8 +173,8 @@ def test_nobody_reaches_another_chat(api):
     others = [(ben, "chat:1"), (ben, None), (ana, "chat:2"), (ana, None), (f"{ana}/chat:1", None), (ben, f"../{ana}/chat:1")]
     for user, context in others:
         other = api.chat(user, context).with_headers(("X-Session-Id", "1"), ("X-MCP-Session-Id", session))
-        reply = other.call("POST", "/run/js", {"code": "typeof secret", "session": session}, session=session)
-        assert reply["text"] == "Result:\n'undefined'"
+        reply = other.call("POST", "/run/js", {"code": "[typeof secret]", "session": session}, session=session)
+        assert reply["text"] == 'Result:\n["undefined"]'
         assert names(other) == []
         assert other.send("GET", "/files/view", path="secret.txt", session=session).status == 404
     assert own.call("GET", "/files/read", path="secret.txt")["content"] == SECRET

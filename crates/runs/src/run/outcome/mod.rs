@@ -295,7 +295,7 @@ fn out_of_memory(cause: OomCause, limits: &Limits, config: &RunConfig) -> Stored
         OomCause::System => (
             ErrorCode::SystemMemory,
             "the node ran out of memory during this run".to_owned(),
-            "the run could not be repeated, because it had made calls or needs more memory than the node has: check its effects and retry later, or give the node more memory".into(),
+            "the run could not be repeated, because it had made calls or needs more memory than the node has: check its effects and retry later; an operator can give the node more memory, or lower --runs-max".into(),
         ),
     };
     failed(

@@ -1,5 +1,8 @@
 """Python sessions on a node with the 2 GiB that the Compose files give it."""
 
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from .limited_node import at_once, metric, python_node
@@ -23,6 +26,25 @@ def test_everyone_loads_a_table_at_once_and_finds_it_again(people, mib):
         assert len(set(totals)) == people
         assert at_once(people, lambda person: node.client.result("int(frame.sum().sum())", session=f"p{person}")) == totals
         assert metric(node, "cluster_term") == term
+
+
+def test_large_restores_leave_a_small_node_its_own_memory():
+    # Random numbers do not compress, so a restore also has to read as much as it writes.
+    create = "import numpy as np, pandas as pd; frame = pd.DataFrame(np.random.rand(2_000_000, 10)); len(frame)"
+    is_done = threading.Event()
+
+    def run_small_steps():
+        while not is_done.wait(1):
+            assert node.client.result("6 * 7") == 42
+
+    with python_node(limit_mb=1536) as node, ThreadPoolExecutor() as pool:
+        steps = pool.submit(run_small_steps)
+        try:
+            for code in create, "len(frame.sort_values(4))":
+                assert at_once(6, lambda person, code=code: node.client.result(code, session=f"p{person}")) == [2_000_000] * 6
+        finally:
+            is_done.set()
+        steps.result()
 
 
 def test_idle_sessions_make_room_without_a_stop():

@@ -113,7 +113,20 @@ impl<'a> StateRestorer<'a> {
     ///
     /// # Errors
     /// Fails if the image cannot be read, the file cannot be written, or a large delta is corrupt.
-    pub fn write(mut self, file: File, extents: Extents) -> Result<FoldedState, FoldError> {
+    pub fn write(self, file: File, extents: Extents) -> Result<FoldedState, FoldError> {
+        self.write_in_steps(file, extents, &|| Ok(()))
+    }
+
+    /// Like [`Self::write`], and calls `before_step` before each part of a large delta. It may block, or end the work.
+    ///
+    /// # Errors
+    /// The same as for [`Self::write`], or that of `before_step`.
+    pub fn write_in_steps(
+        mut self,
+        file: File,
+        extents: Extents,
+        before_step: &(dyn Fn() -> std::io::Result<()> + Sync),
+    ) -> Result<FoldedState, FoldError> {
         // Image pages that only large deltas change are first written with the image's contents, as the base for the
         // XOR.
         for page in self.live().intersection(&self.folding.kept).pages() {
@@ -130,13 +143,11 @@ impl<'a> StateRestorer<'a> {
             // The checksum is verified as one more parallel work item. The file is only returned if it matches.
             cores::map(1 + packed.parts.len(), |buffers, index| match index {
                 0 => Ok(parts::verify_checksum(packed.bytes)?),
-                _ => apply(
-                    &packed.parts[index - 1],
-                    &packed.live,
-                    &written,
-                    &folded,
-                    buffers,
-                ),
+                _ => {
+                    before_step().map_err(ImageError::from)?;
+                    let part = &packed.parts[index - 1];
+                    apply(part, &packed.live, &written, &folded, buffers)
+                }
             })?;
             written = written.union(&packed.live);
         }

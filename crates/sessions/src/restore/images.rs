@@ -191,7 +191,10 @@ fn squash_links(
         [] => engine
             .image_file()
             .map(|file| (engine.base().with_engine(engine.id()), file)),
-        _ => HeapFile::into_image(restore_to_file(engine, base, capacity, scratch)?, engine),
+        _ => HeapFile::into_image(
+            restore_to_file(engine, base, capacity, scratch, &|| Ok(()))?,
+            engine,
+        ),
     };
     let (base, image) = start.map_err(|error| unavailable(&error))?;
     squash_onto(

@@ -11,9 +11,23 @@ const SHARE: u64 = 4;
 /// One heap may use the node's memory divided by this value, because the node and the process each hold a copy.
 const LARGEST_SHARE: u64 = 2;
 
+/// The large deltas that concurrent restores have read may use the node's memory divided by this.
+const READ_SHARE: u64 = 8;
+/// A smaller read does not wait.
+const LARGE_READ_BYTES: u64 = 16 << 20;
+/// Why a restore fails that the node's memory cannot hold.
+pub const NO_MEMORY: &str =
+    "the node has too little free memory to restore the heap; retry later, or give it more memory";
+
+/// One restore's right to hold large deltas. It is taken at the first large read, and never while a lock is held.
+#[derive(Default)]
+pub struct ReadPermit<'a>(Option<SemaphorePermit<'a>>);
+
 /// The memory budget that restores share.
 pub struct RestoreBudget {
     node: MemoryBudget,
+    readable_mb: Semaphore,
+    read_together_mb: u32,
     free_mb: Semaphore,
     together_mb: u32,
     /// The largest heap that this node can restore.
@@ -49,14 +63,37 @@ impl RestoreBudget {
         let memory_mb = memory_bytes >> 20;
         let together_mb = u32::try_from(memory_mb / SHARE).unwrap_or(u32::MAX).max(1);
         let permits = (together_mb as usize).min(Semaphore::MAX_PERMITS);
+        let read_together_mb = (together_mb / (READ_SHARE / SHARE) as u32).max(1);
         Self {
             node,
+            readable_mb: Semaphore::new(read_together_mb as usize),
+            read_together_mb,
             free_mb: Semaphore::new(permits),
             together_mb,
             largest: HeapSizeLimit {
                 mb: memory_mb / LARGEST_SHARE,
             },
         }
+    }
+
+    /// Waits until the node can read deltas of `bytes`. With a `permit`, large restores also take turns, because each
+    /// would otherwise hold its deltas while it waits for the memory to fold them.
+    pub async fn before_read<'a>(
+        &'a self,
+        bytes: u64,
+        permit: Option<&mut ReadPermit<'a>>,
+    ) -> Result<Option<MemoryClaim>, Error> {
+        if bytes < LARGE_READ_BYTES {
+            return Ok(None);
+        }
+        if let Some(ReadPermit(permit @ None)) = permit {
+            let mb = u32::try_from(bytes >> 20).unwrap_or(u32::MAX);
+            let acquired = self.readable_mb.acquire_many(mb.min(self.read_together_mb));
+            *permit = Some(acquired.await.expect("the semaphore is never closed"));
+        }
+        let claim = self.node.reserve_exactly(bytes).await;
+        let reason = NO_MEMORY.into();
+        claim.map(Some).ok_or(Error::Unavailable { reason })
     }
 
     /// Reserves memory for optional work without waiting. Returns `None` unless the full amount is free.
@@ -80,6 +117,28 @@ mod tests {
     use futures::FutureExt as _;
 
     use super::*;
+
+    #[tokio::test]
+    async fn large_reads_take_turns() {
+        let budget = RestoreBudget::new(400 << 20, MemoryBudget::start(Default::default()));
+        let mut first = ReadPermit::default();
+        let mut second = ReadPermit::default();
+        for _ in 0..2 {
+            budget
+                .before_read(40 << 20, Some(&mut first))
+                .await
+                .unwrap();
+        }
+        let large = budget.before_read(40 << 20, Some(&mut second));
+        assert!(large.now_or_never().is_none() && second.0.is_none());
+        let small = budget.before_read(1 << 20, Some(&mut second));
+        assert!(small.now_or_never().is_some());
+        drop(first);
+        budget
+            .before_read(40 << 20, Some(&mut second))
+            .await
+            .unwrap();
+    }
 
     #[tokio::test]
     async fn waits_for_budget_and_rejects_oversized_heap() {

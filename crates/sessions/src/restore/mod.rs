@@ -15,6 +15,7 @@ pub(super) mod memory_budget;
 mod overlay;
 pub(super) mod renewals;
 
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -35,7 +36,7 @@ use supervisor::memory_budget::Urgency;
 use supervisor::session::{HeapFile, Origin, Session, SessionError, StateLimits};
 use supervisor::{Engine, Workers};
 
-use self::memory_budget::HeapSizeLimit;
+use self::memory_budget::{HeapSizeLimit, NO_MEMORY, ReadPermit};
 use super::warm::{Chain, EvictedProcess, WarmProcess};
 use super::{Error, HeapId, Inner};
 
@@ -96,8 +97,9 @@ impl Inner {
         if let Some(process) = Box::pin(self.open_file(engine, heap, started)).await {
             return Ok(process);
         }
+        let mut permit = ReadPermit::default();
         if let Some(heap) = heap {
-            match self.open_overlay(heap).await {
+            match self.open_overlay(heap, &mut permit).await {
                 Ok(Some(process)) => {
                     self.metrics.restored(started.elapsed());
                     return Ok(process);
@@ -109,7 +111,7 @@ impl Inner {
                 }
             }
         }
-        let (heap_engine, links, chain) = self.chain(heap).await?;
+        let (heap_engine, links, chain) = self.chain_since(None, heap, Some(&mut permit)).await?;
         let mut _restore_lock = None;
         if let Some(large) = heap.filter(|_| largest_bytes(&links) >= SHARED_RESTORE_BYTES_MIN) {
             _restore_lock = Some(self.warm.mapped.lock_restore(large).await);
@@ -228,14 +230,15 @@ impl Inner {
 
     /// Returns the heap's engine, the deltas that lead to the heap (oldest first), and their totals.
     async fn chain(&self, heap: Option<HeapId>) -> Result<(Vec<u8>, Vec<Link>, Chain), Error> {
-        self.chain_since(None, heap).await
+        self.chain_since(None, heap, None).await
     }
 
     /// Like [`Self::chain`], without the deltas that lead to `ancestor`. Fails if an image bypasses it.
-    async fn chain_since(
-        &self,
+    async fn chain_since<'a>(
+        &'a self,
         ancestor: Option<HeapId>,
         heap: Option<HeapId>,
+        permit: Option<&mut ReadPermit<'a>>,
     ) -> Result<(Vec<u8>, Vec<Link>, Chain), Error> {
         let state = self.cluster.state();
         let mut engine = Vec::new();
@@ -244,10 +247,15 @@ impl Inner {
         // The totals decide when an image is due, so they exclude what a new image would not replace.
         let mut is_counted = true;
         let template = self.template_base(heap).await?;
+        // Small runs wait for a template, so it does not queue behind large sessions.
+        let mut permit = permit.filter(|_| heap != template);
+        let budget = &self.restore_budget;
         let mut next = heap;
         while let Some(heap) = next.filter(|_| next != ancestor) {
             let mut image_error = None;
             if let Some(image) = state.image(&heap.0).await? {
+                let _claim =
+                    Box::pin(budget.before_read(image.size, permit.as_deref_mut())).await?;
                 match self.blob(heap, &image.blob).await {
                     Ok(encoded) => {
                         engine = image.engine_id;
@@ -290,6 +298,8 @@ impl Inner {
                 next = Some(HeapId::of_commit(&commits[position])?);
                 commits.truncate(position);
             }
+            let bytes = self.delta_blob_bytes(&commits).await?;
+            let _claim = Box::pin(budget.before_read(bytes, permit.as_deref_mut())).await?;
             let read = stream::iter(commits).map(|record| async move {
                 let heap = HeapId::of_commit(&record)?;
                 let delta = self.delta(heap, record).await?;
@@ -312,12 +322,34 @@ impl Inner {
         Ok((engine, links, chain))
     }
 
+    /// Returns the size of the deltas that `commits` keep in blobs.
+    async fn delta_blob_bytes(&self, commits: &[CommitRecord]) -> Result<u64, Error> {
+        let mut bytes = 0;
+        for commit in commits {
+            if !commit.delta_blob.is_empty() {
+                let record = self.cluster.state().blob(&commit.delta_blob).await?;
+                bytes += record.map_or(0, |record| record.size);
+            }
+        }
+        Ok(bytes)
+    }
+
     /// Applies `links` to the engine's base image, within the memory budget of restores.
     async fn fold(&self, engine: Arc<Engine>, links: Vec<Link>) -> Result<FoldedState, Error> {
         let scratch = self.scratch.clone();
         let capacity = self.restore_budget.largest;
         let _budget = self.restore_budget.take(memory_bytes(&links)).await;
-        let folded = spawn_blocking(move || restore_to_file(&engine, &links, capacity, &scratch));
+        let memory = self.memory.clone();
+        let before_step = move || {
+            if memory.wait_before_step() {
+                Ok(())
+            } else {
+                Err(io::Error::new(io::ErrorKind::OutOfMemory, NO_MEMORY))
+            }
+        };
+        let folded = spawn_blocking(move || {
+            restore_to_file(&engine, &links, capacity, &scratch, &before_step)
+        });
         folded.await.expect("folding does not panic")
     }
 
@@ -349,6 +381,7 @@ pub(super) async fn open_deltas(
             &links,
             HeapSizeLimit::UNLIMITED,
             &std::env::temp_dir(),
+            &|| Ok(()),
         )
     };
     let origin = if heap.is_some() {
@@ -394,6 +427,7 @@ fn restore_to_file(
     links: &[Link],
     capacity: HeapSizeLimit,
     scratch: &Path,
+    before_step: &(dyn Fn() -> io::Result<()> + Sync),
 ) -> Result<FoldedState, Error> {
     let (file, extents) = if engine.maps_files() {
         let file = Engine::heap_file().map_err(|error| unavailable(&error))?;
@@ -421,7 +455,7 @@ fn restore_to_file(
         .ok_or(BrokenInvariant("a restore has no deltas"))?
         .heap;
     restoring
-        .write(file, extents)
+        .write_in_steps(file, extents, before_step)
         .map_err(|error| fold_error(heap, error))
 }
 

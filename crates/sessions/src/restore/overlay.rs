@@ -10,6 +10,7 @@ use supervisor::session::{HeapFile, Origin, Session};
 use supervisor::{Engine, EngineId};
 
 use super::images::squash_onto;
+use super::memory_budget::ReadPermit;
 use super::{Link, largest_bytes, memory_bytes, single_encoded_delta, unavailable};
 use crate::warm::WarmProcess;
 use crate::{Error, HeapId, Inner};
@@ -61,12 +62,18 @@ pub(super) async fn fits_overlay(cluster: &Cluster, session: &Session) -> bool {
 impl Inner {
     /// Returns `None` unless `heap` is close enough to a large template.
     #[boxed]
-    pub(super) async fn open_overlay(&self, heap: HeapId) -> Result<Option<WarmProcess>, Error> {
+    pub(super) async fn open_overlay<'a>(
+        &'a self,
+        heap: HeapId,
+        permit: &mut ReadPermit<'a>,
+    ) -> Result<Option<WarmProcess>, Error> {
         let Some(template) = LargeTemplate::of(&self.cluster, heap).await else {
             return Ok(None);
         };
         let bytes_max = template.overlay_bytes_max;
-        let (engine, links, chain) = self.chain_since(Some(template.heap), Some(heap)).await?;
+        let (engine, links, chain) = self
+            .chain_since(Some(template.heap), Some(heap), Some(permit))
+            .await?;
         let workers = self.workers(&engine).await?;
         let engine = Arc::clone(workers.engine());
         if !engine.supports_overlays() || largest_bytes(&links) > bytes_max {
@@ -109,7 +116,10 @@ impl Inner {
     ) -> Option<(HeapId, (EngineId, Vec<u8>))> {
         let template = LargeTemplate::of(&self.cluster, heap).await?.heap;
         let local = self.warm.mapped.get(template)?;
-        let (_, links, _) = self.chain_since(Some(template), Some(heap)).await.ok()?;
+        let (_, links, _) = self
+            .chain_since(Some(template), Some(heap), None)
+            .await
+            .ok()?;
         if let Some(encoded) = single_encoded_delta(&links) {
             return Some((template, (local.engine, encoded)));
         }

@@ -19,6 +19,8 @@ const STOP_INTERVAL: Duration = Duration::from_millis(30);
 const QUIET_TIME: Duration = Duration::from_millis(500);
 /// It also starts after this long at the front of its queue, because a neighbour may be waiting for it in turn.
 const FRONT_WAIT_MAX: Duration = Duration::from_secs(60);
+/// A run with less than the node's memory divided by this has lost it to something else, even if no claim says so.
+const LONE_SHARE: u64 = 3;
 /// How long a shortage stays in the node's status.
 const SHORTAGE_TTL: Duration = Duration::from_secs(3600);
 
@@ -39,7 +41,7 @@ pub enum Urgency {
     Low,
     /// Runs are growing or waiting.
     High,
-    /// A run will be stopped without it, so templates go too.
+    /// A run or a restore may fail without it, so templates go too.
     Critical,
 }
 
@@ -106,6 +108,15 @@ impl Ledger {
                 || entries.any(|entry| entry.can_stop() || entry.stage == Stage::Stopped))
     }
 
+    /// Records the end of an eviction. A stopped run may fit now, so its stops no longer prove that it cannot.
+    pub fn end_eviction(&mut self, now: Instant) {
+        self.is_evicting = false;
+        self.freed_at = now;
+        for entry in self.entries.values_mut() {
+            entry.lone_stops = 0;
+        }
+    }
+
     pub fn waiting(&self) -> usize {
         let entries = self.entries.values();
         entries.filter(|entry| entry.is_waiting()).count()
@@ -162,12 +173,17 @@ impl Ledger {
         // Only commands are still running.
         let mut entries = self.entries.values();
         let is_growing = entries.any(|entry| entry.stage == Stage::Running);
-        let is_falling = available < self.levels.reserve / 2 || (is_growing && !is_freeing);
+        let is_falling = available < self.levels.floor() || (is_growing && !is_freeing);
         let is_due = (is_falling && self.stopped_at.is_none_or(|at| now - at >= STOP_INTERVAL))
             || (!is_freeing && now - since.max(self.freed_at) >= SETTLE_TIME)
             || now - since >= PAUSE_MAX;
         if is_due && let Some(victim) = self.victim() {
-            let is_lone = !is_freeing && !self.has_large_neighbour(victim);
+            // A restore that waits to fold its deltas already holds them.
+            let mut entries = self.entries.values();
+            let has_restore = entries.any(|entry| entry.kind == ClaimKind::Restore);
+            let is_cause = self.entries[&victim].bytes() >= self.levels.limit / LONE_SHARE;
+            let is_lone =
+                is_cause && !is_freeing && !has_restore && !self.has_large_neighbour(victim);
             self.stop(victim, is_lone, available, now);
             self.stopped_at = Some(now);
         }
@@ -288,12 +304,28 @@ impl Ledger {
         }
     }
 
+    /// Whether a large run can wait for its neighbour, which keeps the templates loaded for small runs.
+    fn can_take_turns(&self) -> bool {
+        self.entries.iter().any(|(id, entry)| {
+            (entry.can_stop() || entry.stage == Stage::Stopped)
+                && entry.usage.may_repeat
+                && entry.bytes() >= self.levels.large
+                && self.has_large_neighbour(*id)
+        })
+    }
+
     fn shortfall(&self, available: u64) -> Shortfall {
         let waiter = self.next_waiter();
         let awaited = waiter.map_or(0, |id| self.entries[&id].reserved_bytes);
         let expected = self.sum(expected_bytes);
-        let is_stuck = waiter.is_some_and(|id| !self.has_large_neighbour(id));
-        let urgency = if available < self.levels.reserve || is_stuck {
+        let is_stuck = waiter.is_some_and(|id| {
+            let entry = &self.entries[&id];
+            // A run's reservation is only an estimate until it has failed alone.
+            (entry.kind == ClaimKind::Restore || entry.lone_stops > 0)
+                && !self.has_large_neighbour(id)
+        });
+        let is_short = available < self.levels.reserve && !self.can_take_turns();
+        let urgency = if is_short || is_stuck {
             Urgency::Critical
         } else if awaited + expected > 0 {
             Urgency::High

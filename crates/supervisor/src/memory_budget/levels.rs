@@ -21,12 +21,24 @@ impl Levels {
     pub fn new(machine: &Machine, config: MemoryConfig) -> Self {
         let limit = machine.memory_bytes;
         let default_reserve = (limit / 12).clamp(32 * MIB, 256 * MIB);
+        let reserve = config.reserve_bytes().unwrap_or(default_reserve);
+        if reserve > limit / 2 {
+            tracing::warn!(
+                used_mb = limit / 2 / MIB,
+                "`reserve-mb` in [memory] exceeds half of the node's memory, so that half is used instead"
+            );
+        }
         Self {
             limit,
-            reserve: config.reserve_bytes().unwrap_or(default_reserve),
+            reserve: reserve.min(limit / 2),
             headroom: (limit / 8).clamp(32 * MIB, 512 * MIB),
             large: (limit / 32).max(32 * MIB),
         }
+    }
+
+    /// The node's own work never leaves less available, because the kernel might find no run to kill instead of the node.
+    pub fn floor(self) -> u64 {
+        self.reserve / 2
     }
 
     /// The memory that stays available while idle processes exist.

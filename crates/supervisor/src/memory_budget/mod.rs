@@ -35,6 +35,10 @@ const PERIOD_MAX: Duration = Duration::from_secs(1);
 const WAITING_PERIOD: Duration = Duration::from_millis(20);
 /// The longest time for which a new run is held back.
 const HOLD_MAX: Duration = Duration::from_secs(5);
+/// The longest time for which one step of the node's own work waits for memory to be freed.
+const STEP_WAIT_MAX: Duration = Duration::from_secs(10);
+/// The number of reservations after which an allocation that still does not fit fails.
+const RESERVATIONS_MAX: u32 = 8;
 
 /// The memory of this node and all its processes. Cheap to clone. Its thread ends with the last clone.
 #[derive(Clone)]
@@ -50,6 +54,7 @@ struct Shared {
     balanced: Notify,
     shortfall: watch::Sender<Shortfall>,
     is_braking: AtomicBool,
+    is_below_floor: AtomicBool,
     /// Whether the thread already runs at the period for waiters.
     has_seen_waiters: AtomicBool,
     started: Instant,
@@ -81,10 +86,7 @@ pub struct EvictionGuard(MemoryBudget);
 impl Drop for EvictionGuard {
     fn drop(&mut self) {
         let shared = &self.0.0;
-        let mut ledger = shared.ledger();
-        ledger.is_evicting = false;
-        ledger.freed_at = Instant::now();
-        drop(ledger);
+        shared.ledger().end_eviction(Instant::now());
         shared.wake();
     }
 }
@@ -104,6 +106,7 @@ impl MemoryBudget {
             balanced: Notify::new(),
             shortfall: watch::Sender::default(),
             is_braking: AtomicBool::new(false),
+            is_below_floor: AtomicBool::new(false),
             has_seen_waiters: AtomicBool::new(false),
             started,
             valid_until_ms: AtomicU64::new(0),
@@ -128,6 +131,30 @@ impl MemoryBudget {
         let claim = self.claim(&Owner::default(), ClaimKind::Restore);
         claim.reserve(bytes).await;
         claim
+    }
+
+    /// Like [`Self::reserve`], for one allocation of exactly `bytes`. Returns `None` if it would endanger the node.
+    pub async fn reserve_exactly(&self, bytes: u64) -> Option<MemoryClaim> {
+        for _ in 0..RESERVATIONS_MAX {
+            let claim = self.reserve(bytes).await;
+            if self.0.gauge.available_bytes() >= self.0.levels.floor() + bytes {
+                return Some(claim);
+            }
+        }
+        None
+    }
+
+    /// Blocks between two small steps of reserved work while memory is being freed. Returns false if the work must end.
+    pub fn wait_before_step(&self) -> bool {
+        let is_below_floor = || self.0.is_below_floor.load(Ordering::Relaxed);
+        let started = Instant::now();
+        while is_below_floor() || self.0.is_braking.load(Ordering::Relaxed) {
+            if started.elapsed() >= STEP_WAIT_MAX {
+                return !is_below_floor();
+            }
+            std::thread::sleep(PERIOD_MIN);
+        }
+        true
     }
 
     /// Whether optional work can use `bytes` without causing an eviction or delaying a run.
@@ -220,6 +247,8 @@ impl Shared {
         self.is_braking
             .store(ledger.is_braking(), Ordering::Relaxed);
         drop(ledger);
+        self.is_below_floor
+            .store(available < self.levels.floor(), Ordering::Relaxed);
         self.balanced.notify_waiters();
         self.shortfall.send_if_modified(|published| {
             *published = shortfall;

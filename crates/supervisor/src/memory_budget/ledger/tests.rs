@@ -168,10 +168,34 @@ fn a_run_within_its_reservation_is_stopped_last() {
 
 #[test]
 fn a_run_that_does_not_fit_alone_is_counted() {
+    for (bytes, lone_stops) in [(900, 1), (300, 0)] {
+        let mut node = Node::new();
+        node.run(1, "a", bytes, true);
+        assert_eq!(node.victims(), [1]);
+        assert_eq!(node.entry(1).lone_stops, lone_stops);
+    }
+}
+
+#[test]
+fn a_stop_proves_nothing_beside_a_restore_or_before_an_eviction() {
     let mut node = Node::new();
     node.run(1, "a", 900, true);
+    node.waiter(2, "admin", ClaimKind::Restore, 400);
     assert_eq!(node.victims(), [1]);
-    assert_eq!(node.entry(1).lone_stops, 1);
+    assert_eq!(node.entry(1).lone_stops, 0);
+    node.entry(2).lone_stops = 1;
+    node.ledger.end_eviction(node.now);
+    assert_eq!(node.entry(2).lone_stops, 0);
+}
+
+#[test]
+fn templates_stay_while_large_runs_can_take_turns() {
+    let mut node = Node::new();
+    node.run(1, "a", 500, true);
+    node.run(2, "a", 500, false);
+    assert_eq!(node.balance(BELOW_RESERVE).urgency, Urgency::High);
+    node.entry(1).usage.may_repeat = false;
+    assert_eq!(node.balance(BELOW_RESERVE).urgency, Urgency::Critical);
 }
 
 #[test]
@@ -206,6 +230,8 @@ fn a_waiter_that_can_never_fit_starts_alone() {
     node.balance_after(FRONT_WAIT_MAX / 2, 1000);
     assert_eq!(node.ledger.waiting(), 1);
     node.ledger.entries.remove(&1);
+    assert_eq!(node.balance(1500).urgency, Urgency::High);
+    node.entry(2).lone_stops = 1;
     assert_eq!(node.balance(1500).urgency, Urgency::Critical);
     node.balance_after(QUIET_TIME, 1500);
     assert_eq!(node.ledger.waiting(), 0);

@@ -118,7 +118,7 @@ print(f"<<RESULT>>{template.render(names=['ana', 'zoë'])}<<RESULT>>")"""
 
     def test_a_timeout_arrives_before_the_client_gives_up(self):
         with self.assertRaisesRegex(dsl.SandboxCodeExecutionError, f"timed out after {STEP_TIMEOUT_SECS}000 ms"):
-            python("import time\ndef main(): time.sleep(600)")
+            python("import time\ndef main():\n    while True: time.sleep(1)")
 
     def test_the_default_key_is_refused(self):
         executor = dsl.SandboxCodeExecutor(DslCodeSettings(execution_api_key="dify-sandbox"))

@@ -175,7 +175,7 @@ class OpenWebUiTests(unittest.TestCase):
         page = self.open_interpreter(self.ben)
         code = "import os; os.listdir('/workspace'), 'totals' in globals()"
         result = self.ask(page, "What is here?", lambda _: Call("run_python", {"code": code, "session": f"open-webui/{self.ana.id}"}))
-        self.assertEqual(re.sub(r"\s", "", reply_text(result)), "Result:[[],false]")
+        self.assertEqual(re.sub(r"\s", "", reply_text(result)), "Result:([],False)")
         expect(page.get_by_text(re.compile("sales.csv|totals.xlsx"))).to_have_count(0)
         self.screenshot(page, "3-second-person")
 
@@ -217,5 +217,5 @@ class OpenWebUiTests(unittest.TestCase):
         self.assertIn(chat_id, self.ask(page, "List my sessions.", lambda _: Call("mcp-v8_session_list", {})))
         page = open_mcp(self.ben)
         result = self.ask(page, "Read her word.", lambda _: Call("mcp-v8_run_js", {"code": "typeof word", "session": chat_id}))
-        self.assertIn("'undefined'", result)
+        self.assertIn("Result:\nundefined", result)
         self.assertNotIn("open-webui/", self.ask(page, "List all sessions.", lambda _: Call("mcp-v8_session_list", {})))

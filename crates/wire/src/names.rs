@@ -12,17 +12,20 @@ use serde::de::{Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 /// The fields of requests in which every string is a name.
-const NAME_FIELDS: [&str; 13] = [
+const NAME_FIELDS: [&str; 16] = [
     "after",
     "cwd",
+    "destination",
     "from",
     "idempotency_key",
     "labels",
     "name",
     "owner",
+    "path",
     "project",
     "return_files",
     "session",
+    "source",
     "template",
     "to",
     "uri",

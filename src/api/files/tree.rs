@@ -96,6 +96,10 @@ pub async fn move_file(
     JsonBody(body): JsonBody<MoveFileBody>,
 ) -> Result<(StatusCode, HeaderMap), Problem> {
     let source = field_path("source", &body.source)?;
+    if body.destination.ends_with('/') {
+        let problem = Problem::invalid("destination", "the destination ends in a slash");
+        return Err(problem.hint("give the whole new path, including the name"));
+    }
     let destination = field_path("destination", &body.destination)?;
     let target = target(&name, destination, &headers)?;
     let moved = state.files.move_to(&caller, source, target, body.overwrite);

@@ -129,6 +129,10 @@ async fn write_file(
     RequestedChat(chat): RequestedChat,
     JsonBody(body): JsonBody<WriteBody>,
 ) -> Result<Json<Value>, Problem> {
+    if body.path.ends_with('/') {
+        let problem = Problem::invalid("path", "the path ends in a slash");
+        return Err(problem.hint("include the file's name"));
+    }
     let path = parse_path(&body.path)?;
     let contents = stream::iter([Ok(Bytes::from(body.content))]).boxed();
     let bytes = chat.write(path.clone(), contents).await?;

@@ -135,6 +135,8 @@ def test_bad_input_changes_nothing(api, chat):
     for path in "..", "../tmp/a", "/workspace/../etc/passwd", "/etc/passwd", "/mnt/projects/a", "a\0b", "a" * 256:
         assert chat.send("GET", "/files/view", path=path).problem == invalid, path
         assert chat.send("POST", "/files/write", {"path": path, "content": ""}).problem == invalid, path
+    for path in "directory/", "\ud83d":
+        assert chat.send("POST", "/files/write", {"path": path, "content": ""}).problem == invalid
     for root in "", "/", "/workspace":
         assert chat.send("DELETE", "/files/delete", path=root).problem == (409, "file_conflict"), root
     whole = form(("a", b"1"))
@@ -148,6 +150,20 @@ def test_bad_input_changes_nothing(api, chat):
         assert chat.send("GET", "/files/list", headers=headers).problem == invalid
     for user, context in ("", None), ("ana", "c" * 256), ("änne", None):
         assert api.chat(user, context).send("GET", "/files/list").problem == invalid
+
+
+def test_a_returned_file_can_be_displayed(chat):
+    paths = [run_js(chat, f"new File(['{text}'], 'made.csv')")["text"].rpartition("display_file: ")[2] for text in "ab"]
+    assert [chat.send("GET", "/files/view", path=path).content for path in paths] == [b"a", b"b"]
+    assert all(path.endswith("/made.csv") for path in paths)
+
+
+def test_a_link_that_leads_nowhere_can_be_deleted(chat):
+    run_js(chat, "const fs = require('fs'); fs.symlinkSync('missing', 'dangling'); fs.symlinkSync('loop', 'loop')")
+    for path in "dangling", "loop":
+        chat.call("DELETE", "/files/delete", path=path)
+    assert names(chat) == []
+    assert chat.send("DELETE", "/files/delete", path="dangling").problem == (404, "file_not_found")
 
 
 def test_damaged_forms_are_stored_whole_or_refused(chat):

@@ -67,6 +67,11 @@ def test_a_long_console_call_is_whole(api):
         assert is_whole, call
 
 
+def test_a_trace_goes_to_standard_error(api):
+    stdout, stderr = streams(api.run("console.trace('here')", separate_output=True))
+    assert (stdout, stderr.splitlines()[0]) == ("", "Trace: here")
+
+
 def test_a_child_process_keeps_its_own_streams(api):
     code = "console.log(require('child_process').execSync('echo child', { encoding: 'utf8' }).toUpperCase().trim())"
     assert streams(api.run(code, separate_output=True)) == ("CHILD\n", "")

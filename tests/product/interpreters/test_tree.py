@@ -71,6 +71,32 @@ def test_a_refused_move_changes_nothing(session):
     assert session.call("GET", "")["heap"] == before
 
 
+def test_a_move_destroys_nothing_that_it_does_not_name(api, name, session):
+    code = """
+        const { DatabaseSync } = require("node:sqlite");
+        const fs = require("node:fs");
+        const open = (path) => new DatabaseSync(path).exec("pragma journal_mode = wal; create table t (n)");
+        open("a.db"); open("other.db");
+        fs.writeFileSync("z.db-wal", "unrelated"); fs.mkdirSync("y.db-wal");
+        fs.writeFileSync("f", "kept"); fs.symlinkSync("f", "link"); fs.symlinkSync("link", "chain"); fs.symlinkSync(".", "here")"""
+    assert api.run(code, session=name)["status"] == "completed"
+    before = session.call("GET", "")["heap"]
+    for source, destination, overwrite, errno in [
+        ("a.db", "z.db", False, "EEXIST"),
+        ("a.db", "z.db", True, "EEXIST"),
+        ("a.db", "y.db", True, "EEXIST"),
+        ("a.db", "a.db-wal", True, "EINVAL"),
+        ("a.db", "here/a.db-wal", True, "EINVAL"),
+        ("link", "f", True, "EINVAL"),
+        ("chain", "here/f", True, "EINVAL"),
+    ]:
+        assert move(session, source, destination, overwrite=overwrite).json["errno"] == errno, (source, destination)
+    for source, destination in ("f", "directory/"), ("f", "\ud83d"), ("\ud83d", "g"):
+        assert move(session, source, destination).problem == (400, "invalid_request")
+    assert session.call("GET", "")["heap"] == before
+    assert move(session, "a.db", "other.db", overwrite=True).status == 204
+
+
 def test_a_database_moves_with_its_log(api, name, session):
     code = """
         const { DatabaseSync } = require("node:sqlite");

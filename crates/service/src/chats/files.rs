@@ -30,13 +30,14 @@ pub struct FoundFile {
 }
 
 impl FoundFile {
-    fn new(path: String, entry: &Entry) -> Self {
+    /// Without an entry, it is a symbolic link that leads nowhere.
+    fn new(path: String, entry: Option<&Entry>) -> Self {
         Self {
             name: path.rsplit('/').next().unwrap_or_default().to_owned(),
             path,
-            is_directory: entry.kind != EntryKind::File,
-            bytes: entry.bytes,
-            modified_ms: entry.modified_ms,
+            is_directory: entry.is_none_or(|entry| entry.kind != EntryKind::File),
+            bytes: entry.map_or(0, |entry| entry.bytes),
+            modified_ms: entry.map_or(0, |entry| entry.modified_ms),
         }
     }
 }
@@ -175,11 +176,16 @@ impl Chat {
     /// The path does not exist, or the change cannot be committed.
     #[boxed]
     pub async fn remove(&self, path: &FilePath) -> Result<FoundFile, Error> {
-        let found = self.find(path).await?;
+        let found = match self.find(path).await {
+            Ok(found) => Some(found.itself),
+            // A lookup follows symbolic links, so it misses one that leads nowhere.
+            Err(error) if matches!(error.errno(), Some("ENOENT" | "ENOTDIR" | "ELOOP")) => None,
+            Err(error) => return Err(error),
+        };
         let target = self.target(path.clone());
         let removed = self.services.files.remove(&self.caller, target);
         removed.await.map_err(|error| not_found(error, path))?;
-        Ok(FoundFile::new(shown_path(path), &found.itself))
+        Ok(FoundFile::new(shown_path(path), found.as_ref()))
     }
 
     pub(super) async fn file(&self, path: &FilePath) -> Result<Entry, Error> {
@@ -234,7 +240,8 @@ fn below<'a>(
     entries: &'a [Entry],
 ) -> impl Iterator<Item = FoundFile> + use<'a> {
     let directory = shown_path(directory);
-    let found = move |entry: &Entry| FoundFile::new(format!("{directory}/{}", entry.name), entry);
+    let found =
+        move |entry: &Entry| FoundFile::new(format!("{directory}/{}", entry.name), Some(entry));
     entries.iter().map(found)
 }
 

@@ -2,24 +2,26 @@
 
 use agents::code_tool::ModelReply;
 use base::erased::boxed;
+use bytes::Bytes;
 use common::util::hex;
 use futures::{StreamExt as _, stream};
 use runs::run::Language;
-use runs::workspace::Picture;
 use sha2::{Digest as _, Sha256};
 
 use super::{Chat, Error, parse_path};
 
 /// Where a run's images are saved.
 const CHARTS_DIRECTORY: &str = "/workspace/charts";
-/// The length of the hash in an image's name. Earlier messages still show their images, so no name is ever reused.
+/// Where a `File` that a run returns is saved.
+const RESULTS_DIRECTORY: &str = "/workspace/results";
+/// The length of the hash in a saved file's path. Earlier messages still show their files, so no path is ever reused.
 const NAME_HASH_BYTES: usize = 6;
 
 impl Chat {
     /// Runs code, and renders the outcome for the model.
     ///
     /// Open WebUI shows a reply's images only to the model. Each is therefore also saved as a file, which the model can
-    /// display to the person.
+    /// display to the person. So is a returned `File`.
     ///
     /// # Errors
     /// The code did not run, or its run was not committed.
@@ -30,15 +32,18 @@ impl Chat {
         let execution = Box::pin(self.services.executions.run(request, None)).await?;
         let mut reply = ModelReply::of_run(&execution.reply).expect("the run has finished");
         for image in &reply.images {
-            // The code has run, so a failure here must not look like one that a retry could repair.
-            reply.text += &match self.save_image(image).await {
-                Ok(path) => format!(
-                    "\n\nThe user cannot see this image yet. Show it with display_file: {path}"
-                ),
-                Err(error) => {
-                    format!("\n\nWarning: an image was not saved for display_file: {error}")
-                }
-            };
+            let bytes = image.base64.0.clone();
+            let extension = image.media_type.trim_start_matches("image/");
+            let path = format!("{CHARTS_DIRECTORY}/chart-{}.{extension}", hash(&bytes));
+            reply.text += &self.save("image", &path, bytes).await;
+        }
+        if let Some(attachments) = &execution.reply.delivered
+            && let Some(file) = &attachments.result_file
+            && let Some(contents) = attachments.files.get(&file.name)
+        {
+            let bytes = Bytes::copy_from_slice(contents.as_bytes());
+            let path = format!("{RESULTS_DIRECTORY}/{}/{}", hash(&bytes), file.name);
+            reply.text += &self.save("file", &path, bytes).await;
         }
         if !self.services.config.open_webui.sends_images() {
             reply.images.clear();
@@ -46,13 +51,21 @@ impl Chat {
         Ok(reply)
     }
 
-    async fn save_image(&self, image: &Picture) -> Result<String, Error> {
-        let bytes = image.base64.0.clone();
-        let hash = hex::encode(&Sha256::digest(&bytes)[..NAME_HASH_BYTES]);
-        let extension = image.media_type.trim_start_matches("image/");
-        let path = format!("{CHARTS_DIRECTORY}/chart-{hash}.{extension}");
+    /// Returns a note for the model. The code has run, so a failure must not look like one that a retry could repair.
+    async fn save(&self, noun: &str, path: &str, bytes: Bytes) -> String {
         let contents = stream::iter([Ok(bytes)]).boxed();
-        self.write(parse_path(&path)?, contents).await?;
-        Ok(path)
+        let saved = async { self.write(parse_path(path)?, contents).await };
+        match saved.await {
+            Ok(_) => format!(
+                "\n\nThe user cannot see this {noun} yet. Show it with display_file: {path}"
+            ),
+            Err(error) => {
+                format!("\n\nWarning: the {noun} was not saved for display_file: {error}")
+            }
+        }
     }
+}
+
+fn hash(bytes: &[u8]) -> String {
+    hex::encode(&Sha256::digest(bytes)[..NAME_HASH_BYTES])
 }

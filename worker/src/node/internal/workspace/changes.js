@@ -16,6 +16,9 @@ ObjectSetPrototypeOf(exports, null);
 const CHANGED = { code: "changed", text: "" };
 const MOUNTED = because(EACCES, "a symbolic link points into a mounted directory");
 const INTO_ITSELF = because(EINVAL, "a directory cannot be moved into itself");
+const ONTO_TARGET = because(EINVAL, "a symbolic link cannot replace the file that it points to");
+const ONTO_LOG = because(EINVAL, "a database cannot replace its own write-ahead log");
+const LOG_EXISTS = because(EEXIST, "the database's write-ahead log would replace another file");
 
 /** Where a path of the workspace leads. @param {string} path */
 const placeOf = (path, last) => {
@@ -70,6 +73,15 @@ const sourceOf = (path) => {
   }
 };
 
+/** Whether a symbolic link leads to a node. @param {string} path @param {unknown} node */
+const leadsTo = (path, node) => {
+  try {
+    return get(`${ROOT}/${path}`, FOLLOW) === node;
+  } catch {
+    return false;
+  }
+};
+
 /** Each tells whether it has made what was not there. */
 const kinds = {
   file({ path, parts, tag, mode, modified_ms: modifiedMs }, conditions) {
@@ -95,15 +107,20 @@ const kinds = {
     const { directory, name, node } = sourceOf(source);
     if (node.entries !== null && StringPrototypeIndexOf(path, `${source}/`) === 0) throw INTO_ITSELF;
     makeWay(path);
-    const replaced = placeOf(path, NAME).node;
+    const place = placeOf(path, NAME);
+    const replaced = place.node;
     if (replaced !== undefined && !overwrite) throw EEXIST;
     if (replaced === node) return;
+    if (replaced !== undefined && node.target !== null && leadsTo(source, replaced)) throw ONTO_TARGET;
+    // SQLite finds a database's latest transactions by the name of its log.
+    const log = directory.entries.get(name + LOG_SUFFIX);
+    const hasLog = node.contents !== null && isLog(log);
+    if (hasLog && replaced === log) throw ONTO_LOG;
+    const replacedByLog = hasLog ? place.directory.entries.get(place.name + LOG_SUFFIX) : undefined;
+    if (replacedByLog !== undefined && !(overwrite && (isLog(replacedByLog) || replacedByLog.contents?.size === 0))) throw LOG_EXISTS;
     if (replaced?.links === 1) discardLog(replaced, `${ROOT}/${path}`);
     tree.move(`${ROOT}/${source}`, `${ROOT}/${path}`);
-    // SQLite finds a database's latest transactions by the name of its log.
-    if (node.contents !== null && isLog(directory.entries.get(name + LOG_SUFFIX))) {
-      tree.move(`${ROOT}/${source}${LOG_SUFFIX}`, `${ROOT}/${path}${LOG_SUFFIX}`);
-    }
+    if (hasLog) tree.move(`${ROOT}/${source}${LOG_SUFFIX}`, `${ROOT}/${path}${LOG_SUFFIX}`);
   },
   remove({ path }, conditions) {
     const { node } = placeOf(path, NAME);

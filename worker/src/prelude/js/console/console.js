@@ -7,7 +7,7 @@ const {
   StringPrototypeRepeat, StringPrototypeSlice, SymbolIterator, SymbolToStringTag, define,
   defineGlobal, iterate, list,
 } = internal.primordials;
-const { TEXT_CHARS_MAX, callCharsMax, cutText, indentLines, isSurrogateHigh } = internal.text;
+const { TEXT_CHARS_MAX, callCharsMax, cutText, hasSeparateStreams, indentLines, isSurrogateHigh } = internal.text;
 const { LEFT, errorStackOf, format, inspect, tableText } = internal;
 const { nowMs, print, shared, timeOriginMs } = host;
 
@@ -37,7 +37,7 @@ const write = (level, text) => {
   // What was written without a newline comes before.
   if (internal.flushOutput !== undefined) internal.flushOutput();
   const indented = margin === "" ? text : cutText(margin + indentLines(text, margin), callCharsMax());
-  if (indented.length > TEXT_CHARS_MAX && callCharsMax() > TEXT_CHARS_MAX) printInChunks(level, `${indented}\n`);
+  if (indented.length > TEXT_CHARS_MAX && hasSeparateStreams()) printInChunks(level, `${indented}\n`);
   else print(level, indented);
 };
 
@@ -115,7 +115,8 @@ const methods = {
     const frames = StringPrototypeIndexOf(stack, "\n    at");
     const message = format(args);
     const head = message === "" ? "Trace" : `Trace: ${message}`;
-    write(LEVEL.debug, cutText(frames === -1 ? head : head + StringPrototypeSlice(stack, frames)));
+    // Node.js writes a trace to standard error.
+    write(hasSeparateStreams() ? LEVEL.error : LEVEL.debug, cutText(frames === -1 ? head : head + StringPrototypeSlice(stack, frames)));
   },
   dir(item = undefined, options = undefined) {
     let depth;

@@ -236,8 +236,10 @@ const cutText = (text, max = TEXT_CHARS_MAX) => {
   return StringPrototypeSlice(text, 0, end) + `\n... ${plural(text.length - end, "character")}`;
 };
 
+const hasSeparateStreams = () => internal.features?.().separate_output === true;
+
 // The most characters that a console call of this run gives.
-const callCharsMax = () => (internal.features?.().separate_output === true ? EXACT_TEXT_CHARS_MAX : TEXT_CHARS_MAX);
+const callCharsMax = () => (hasSeparateStreams() ? EXACT_TEXT_CHARS_MAX : TEXT_CHARS_MAX);
 
 const utf8BytesAt = (text, index) => {
   const unit = StringPrototypeCharCodeAt(text, index);
@@ -292,6 +294,7 @@ const cutMiddle = (text, bytesMax, hiddenChars = 0) => {
 
 internal.text = {
   __proto__: null, TEXT_CHARS_MAX, NESTED_STRING_CHARS_MAX, LINE_COLUMNS, columnsOf, cutMiddle,
-  callCharsMax, isSurrogateHigh, cutText, indentLines, isIdentifier, join, layOut, numberText, plural, pluralEntries, quote,
+  callCharsMax, hasSeparateStreams, isSurrogateHigh,
+  cutText, indentLines, isIdentifier, join, layOut, numberText, plural, pluralEntries, quote,
   unitsOfHead,
 };

@@ -185,7 +185,8 @@ impl Inner {
         // The process that measured a new template has served its purpose, and would hold a second copy.
         drop(self.warm.take_branch(&heap));
         self.evict_excess(0);
-        let _budget = self.restore_budget.take(session.added_bytes()).await;
+        let copy = self.restore_budget.take_exactly(session.added_bytes());
+        let _budget = Box::pin(copy).await?;
         let engine = session.engine().id();
         // The warm-up can call the template's code.
         let workers = tokio::select! {

@@ -13,7 +13,7 @@ use base::erased::TrackerExt as _;
 use cluster::node::{DiskLevel, ProposeError};
 use common::caller::{Owner, Principal};
 use stored_data::internal_error::RecordKey;
-use supervisor::memory_budget::Repeat;
+use supervisor::memory_budget::{Repeat, RestoreTurn};
 use supervisor::session::{CommitRefusal, SessionError};
 use supervisor::{EngineId, FinishedRun, Outcome, RunHost, RunRequest};
 use tokio_util::sync::CancellationToken;
@@ -205,7 +205,11 @@ impl SessionLock {
             return Err(Error::MayHaveCalled);
         }
 
-        let mut process = self.obtain_process(&mut state).await?;
+        let turn = RestoreTurn {
+            host,
+            cancel: &cancel,
+        };
+        let mut process = self.obtain_process(&mut state, turn).await?;
         if let Some(heap) = state.heap
             && inner.blobs.has_losses()
             && let Err(error) = Box::pin(inner.require_restorable(heap)).await
@@ -342,7 +346,11 @@ impl SessionLock {
     }
 
     /// Returns a process that holds `state`, reusing a warm one if possible.
-    async fn obtain_process(&mut self, state: &mut SlotState) -> Result<WarmProcess, Error> {
+    async fn obtain_process(
+        &mut self,
+        state: &mut SlotState,
+        turn: RestoreTurn<'_>,
+    ) -> Result<WarmProcess, Error> {
         let inner = &self.sessions.inner;
         let process = match &self.kind {
             Kind::Session { .. } | Kind::Private(_) => state.process.take(),
@@ -365,7 +373,7 @@ impl SessionLock {
         {
             return inner.open_for_program(&state.engine).await;
         }
-        match inner.open(engine, state.heap).await {
+        match inner.open_in_turn(engine, state.heap, Some(turn)).await {
             // Another node may have just committed the heap.
             Err(Error::HeapNotFound { .. }) => {
                 self.sessions.refresh().await?;

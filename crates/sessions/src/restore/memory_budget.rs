@@ -1,7 +1,7 @@
 //! The memory for restoring heaps. A restore waits for its share of what concurrent restores may use, and then until
 //! the node has that memory.
 
-use supervisor::memory_budget::{MemoryBudget, MemoryClaim};
+use supervisor::memory_budget::{MemoryBudget, MemoryClaim, RestoreTurn};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::Error;
@@ -11,23 +11,17 @@ const SHARE: u64 = 4;
 /// One heap may use the node's memory divided by this value, because the node and the process each hold a copy.
 const LARGEST_SHARE: u64 = 2;
 
-/// The large deltas that concurrent restores have read may use the node's memory divided by this.
-const READ_SHARE: u64 = 8;
 /// A smaller read does not wait.
 const LARGE_READ_BYTES: u64 = 16 << 20;
+/// A run needs about this multiple of its session's deltas: for them, for the heap, and for its own work.
+const RUN_BYTES_PER_DELTA_BYTE: u64 = 3;
 /// Why a restore fails that the node's memory cannot hold.
 pub const NO_MEMORY: &str =
     "the node has too little free memory to restore the heap; retry later, or give it more memory";
 
-/// One restore's right to hold large deltas. It is taken at the first large read, and never while a lock is held.
-#[derive(Default)]
-pub struct ReadPermit<'a>(Option<SemaphorePermit<'a>>);
-
 /// The memory budget that restores share.
 pub struct RestoreBudget {
     node: MemoryBudget,
-    readable_mb: Semaphore,
-    read_together_mb: u32,
     free_mb: Semaphore,
     together_mb: u32,
     /// The largest heap that this node can restore.
@@ -63,11 +57,8 @@ impl RestoreBudget {
         let memory_mb = memory_bytes >> 20;
         let together_mb = u32::try_from(memory_mb / SHARE).unwrap_or(u32::MAX).max(1);
         let permits = (together_mb as usize).min(Semaphore::MAX_PERMITS);
-        let read_together_mb = (together_mb / (READ_SHARE / SHARE) as u32).max(1);
         Self {
             node,
-            readable_mb: Semaphore::new(read_together_mb as usize),
-            read_together_mb,
             free_mb: Semaphore::new(permits),
             together_mb,
             largest: HeapSizeLimit {
@@ -76,24 +67,28 @@ impl RestoreBudget {
         }
     }
 
-    /// Waits until the node can read deltas of `bytes`. With a `permit`, large restores also take turns, because each
-    /// would otherwise hold its deltas while it waits for the memory to fold them.
-    pub async fn before_read<'a>(
-        &'a self,
+    /// Waits until the node can read deltas of `bytes`. The first large read also waits for the run's `turn`.
+    pub async fn before_read(
+        &self,
         bytes: u64,
-        permit: Option<&mut ReadPermit<'a>>,
+        turn: &mut Option<RestoreTurn<'_>>,
     ) -> Result<Option<MemoryClaim>, Error> {
         if bytes < LARGE_READ_BYTES {
             return Ok(None);
         }
-        if let Some(ReadPermit(permit @ None)) = permit {
-            let mb = u32::try_from(bytes >> 20).unwrap_or(u32::MAX);
-            let acquired = self.readable_mb.acquire_many(mb.min(self.read_together_mb));
-            *permit = Some(acquired.await.expect("the semaphore is never closed"));
+        if let Some(turn) = turn.take() {
+            turn.wait(bytes.saturating_mul(RUN_BYTES_PER_DELTA_BYTE))
+                .await;
         }
+        self.take_exactly(bytes).await.map(Some)
+    }
+
+    /// Reserves memory for work that cannot pause. Fails if it would endanger the node.
+    pub async fn take_exactly(&self, bytes: u64) -> Result<MemoryClaim, Error> {
         let claim = self.node.reserve_exactly(bytes).await;
-        let reason = NO_MEMORY.into();
-        claim.map(Some).ok_or(Error::Unavailable { reason })
+        claim.ok_or_else(|| Error::Unavailable {
+            reason: NO_MEMORY.into(),
+        })
     }
 
     /// Reserves memory for optional work without waiting. Returns `None` unless the full amount is free.
@@ -117,28 +112,6 @@ mod tests {
     use futures::FutureExt as _;
 
     use super::*;
-
-    #[tokio::test]
-    async fn large_reads_take_turns() {
-        let budget = RestoreBudget::new(400 << 20, MemoryBudget::start(Default::default()));
-        let mut first = ReadPermit::default();
-        let mut second = ReadPermit::default();
-        for _ in 0..2 {
-            budget
-                .before_read(40 << 20, Some(&mut first))
-                .await
-                .unwrap();
-        }
-        let large = budget.before_read(40 << 20, Some(&mut second));
-        assert!(large.now_or_never().is_none() && second.0.is_none());
-        let small = budget.before_read(1 << 20, Some(&mut second));
-        assert!(small.now_or_never().is_some());
-        drop(first);
-        budget
-            .before_read(40 << 20, Some(&mut second))
-            .await
-            .unwrap();
-    }
 
     #[tokio::test]
     async fn waits_for_budget_and_rejects_oversized_heap() {

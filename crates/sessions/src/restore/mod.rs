@@ -32,11 +32,11 @@ use process_image::fold::{DeltaFolder, FoldError, FoldedState, StateRestorer};
 use storage::BlobId;
 use stored_data::history_packs::StoredDelta;
 use stored_data::internal_error::{BrokenInvariant, RecordKey};
-use supervisor::memory_budget::Urgency;
+use supervisor::memory_budget::{RestoreTurn, Urgency};
 use supervisor::session::{HeapFile, Origin, Session, SessionError, StateLimits};
 use supervisor::{Engine, Workers};
 
-use self::memory_budget::{HeapSizeLimit, NO_MEMORY, ReadPermit};
+use self::memory_budget::{HeapSizeLimit, NO_MEMORY};
 use super::warm::{Chain, EvictedProcess, WarmProcess};
 use super::{Error, HeapId, Inner};
 
@@ -81,11 +81,21 @@ fn single_encoded_delta(links: &[Link]) -> Option<Vec<u8>> {
 impl Inner {
     /// Opens a process that holds `heap`, or the engine's base image if `heap` is `None`. `engine` may be omitted when
     /// a heap is given, because the heap determines it.
-    #[tracing::instrument(name = "restore", level = "debug", skip_all)]
     pub(super) async fn open(
         &self,
         engine: Option<&[u8]>,
         heap: Option<HeapId>,
+    ) -> Result<WarmProcess, Error> {
+        self.open_in_turn(engine, heap, None).await
+    }
+
+    /// Like [`Self::open`]. With a `turn`, a large heap first waits until the node has room for its run.
+    #[tracing::instrument(name = "restore", level = "debug", skip_all)]
+    pub(super) async fn open_in_turn(
+        &self,
+        engine: Option<&[u8]>,
+        heap: Option<HeapId>,
+        mut turn: Option<RestoreTurn<'_>>,
     ) -> Result<WarmProcess, Error> {
         match (engine, heap) {
             (Some(engine), _) => self.refuse_suspended(engine)?,
@@ -97,9 +107,8 @@ impl Inner {
         if let Some(process) = Box::pin(self.open_file(engine, heap, started)).await {
             return Ok(process);
         }
-        let mut permit = ReadPermit::default();
         if let Some(heap) = heap {
-            match self.open_overlay(heap, &mut permit).await {
+            match self.open_overlay(heap, &mut turn).await {
                 Ok(Some(process)) => {
                     self.metrics.restored(started.elapsed());
                     return Ok(process);
@@ -111,7 +120,7 @@ impl Inner {
                 }
             }
         }
-        let (heap_engine, links, chain) = self.chain_since(None, heap, Some(&mut permit)).await?;
+        let (heap_engine, links, chain) = self.chain_since(None, heap, &mut turn).await?;
         let mut _restore_lock = None;
         if let Some(large) = heap.filter(|_| largest_bytes(&links) >= SHARED_RESTORE_BYTES_MIN) {
             _restore_lock = Some(self.warm.mapped.lock_restore(large).await);
@@ -230,15 +239,15 @@ impl Inner {
 
     /// Returns the heap's engine, the deltas that lead to the heap (oldest first), and their totals.
     async fn chain(&self, heap: Option<HeapId>) -> Result<(Vec<u8>, Vec<Link>, Chain), Error> {
-        self.chain_since(None, heap, None).await
+        self.chain_since(None, heap, &mut None).await
     }
 
     /// Like [`Self::chain`], without the deltas that lead to `ancestor`. Fails if an image bypasses it.
-    async fn chain_since<'a>(
-        &'a self,
+    async fn chain_since(
+        &self,
         ancestor: Option<HeapId>,
         heap: Option<HeapId>,
-        permit: Option<&mut ReadPermit<'a>>,
+        turn: &mut Option<RestoreTurn<'_>>,
     ) -> Result<(Vec<u8>, Vec<Link>, Chain), Error> {
         let state = self.cluster.state();
         let mut engine = Vec::new();
@@ -248,14 +257,13 @@ impl Inner {
         let mut is_counted = true;
         let template = self.template_base(heap).await?;
         // Small runs wait for a template, so it does not queue behind large sessions.
-        let mut permit = permit.filter(|_| heap != template);
+        turn.take_if(|_| heap == template);
         let budget = &self.restore_budget;
         let mut next = heap;
         while let Some(heap) = next.filter(|_| next != ancestor) {
             let mut image_error = None;
             if let Some(image) = state.image(&heap.0).await? {
-                let _claim =
-                    Box::pin(budget.before_read(image.size, permit.as_deref_mut())).await?;
+                let _claim = Box::pin(budget.before_read(image.size, turn)).await?;
                 match self.blob(heap, &image.blob).await {
                     Ok(encoded) => {
                         engine = image.engine_id;
@@ -299,7 +307,7 @@ impl Inner {
                 commits.truncate(position);
             }
             let bytes = self.delta_blob_bytes(&commits).await?;
-            let _claim = Box::pin(budget.before_read(bytes, permit.as_deref_mut())).await?;
+            let _claim = Box::pin(budget.before_read(bytes, turn)).await?;
             let read = stream::iter(commits).map(|record| async move {
                 let heap = HeapId::of_commit(&record)?;
                 let delta = self.delta(heap, record).await?;

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use base::erased::{boxed, spawn_blocking};
 use cluster::node::Cluster;
 use process_image::fold::Overlay;
+use supervisor::memory_budget::RestoreTurn;
 use supervisor::session::{HeapFile, Origin, Session};
 use supervisor::{Engine, EngineId};
 
 use super::images::squash_onto;
-use super::memory_budget::ReadPermit;
 use super::{Link, largest_bytes, memory_bytes, single_encoded_delta, unavailable};
 use crate::warm::WarmProcess;
 use crate::{Error, HeapId, Inner};
@@ -62,17 +62,17 @@ pub(super) async fn fits_overlay(cluster: &Cluster, session: &Session) -> bool {
 impl Inner {
     /// Returns `None` unless `heap` is close enough to a large template.
     #[boxed]
-    pub(super) async fn open_overlay<'a>(
-        &'a self,
+    pub(super) async fn open_overlay(
+        &self,
         heap: HeapId,
-        permit: &mut ReadPermit<'a>,
+        turn: &mut Option<RestoreTurn<'_>>,
     ) -> Result<Option<WarmProcess>, Error> {
         let Some(template) = LargeTemplate::of(&self.cluster, heap).await else {
             return Ok(None);
         };
         let bytes_max = template.overlay_bytes_max;
         let (engine, links, chain) = self
-            .chain_since(Some(template.heap), Some(heap), Some(permit))
+            .chain_since(Some(template.heap), Some(heap), turn)
             .await?;
         let workers = self.workers(&engine).await?;
         let engine = Arc::clone(workers.engine());
@@ -117,7 +117,7 @@ impl Inner {
         let template = LargeTemplate::of(&self.cluster, heap).await?.heap;
         let local = self.warm.mapped.get(template)?;
         let (_, links, _) = self
-            .chain_since(Some(template), Some(heap), None)
+            .chain_since(Some(template), Some(heap), &mut None)
             .await
             .ok()?;
         if let Some(encoded) = single_encoded_delta(&links) {

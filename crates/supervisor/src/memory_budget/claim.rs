@@ -4,7 +4,7 @@ use std::os::fd::OwnedFd;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use common::caller::Owner;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
@@ -20,6 +20,9 @@ const TRACKED_BYTES_MIN: u64 = 16 << 20;
 const STOPS_MAX: u32 = 10;
 /// It fails sooner if it does not fit even without neighbours. The second attempt follows an eviction.
 const LONE_STOPS_MAX: u32 = 2;
+
+/// A run keeps its slot if its turn comes within this time.
+const TURN_WITH_SLOT: Duration = Duration::from_millis(50);
 
 /// A share of the node's memory. Dropping it releases the share.
 pub struct MemoryClaim {
@@ -176,6 +179,17 @@ impl MemoryClaim {
         }
     }
 
+    /// Lets other runs use the run's slot meanwhile. Returns false if the run is cancelled first.
+    async fn granted_without_slot(&self, host: &dyn RunHost, cancel: &CancellationToken) -> bool {
+        host.resume_without_slot();
+        host.release_slot(0);
+        let ready = async {
+            self.granted().await;
+            host.reacquire_slot().await;
+        };
+        cancel.run_until_cancelled(ready).await.is_some()
+    }
+
     /// Removes the claim from the ledger. It can be used again, as a new one.
     pub fn release(&self) {
         let id = self.id.swap(0, Ordering::Relaxed);
@@ -190,6 +204,29 @@ impl MemoryClaim {
 impl Drop for MemoryClaim {
     fn drop(&mut self) {
         self.release();
+    }
+}
+
+/// A run whose session must be restored. If the session is large, so is the run, and it queues like a stopped one.
+///
+/// Otherwise its restore would take the memory of the previous large run, which would be stopped and restored in turn.
+pub struct RestoreTurn<'a> {
+    /// The run.
+    pub host: &'a dyn RunHost,
+    /// Ends the wait.
+    pub cancel: &'a CancellationToken,
+}
+
+impl RestoreTurn<'_> {
+    /// Waits until `bytes` are reserved for the restore and the run.
+    pub async fn wait(self, bytes: u64) {
+        let Some(claim) = self.host.memory() else {
+            return;
+        };
+        let granted = tokio::time::timeout(TURN_WITH_SLOT, claim.reserve(bytes));
+        if granted.await.is_err() && !claim.granted_without_slot(self.host, self.cancel).await {
+            claim.release();
+        }
     }
 }
 
@@ -218,13 +255,7 @@ impl<'a> Repeat<'a> {
     pub async fn wait(self, cancel: &CancellationToken) -> bool {
         let started = Instant::now();
         self.claim.update(|entry| entry.queue_repeat(started));
-        self.host.resume_without_slot();
-        self.host.release_slot(0);
-        let ready = async {
-            self.claim.granted().await;
-            self.host.reacquire_slot().await;
-        };
-        let is_ready = cancel.run_until_cancelled(ready).await.is_some();
+        let is_ready = self.claim.granted_without_slot(self.host, cancel).await;
         if is_ready {
             self.host.restart(started.elapsed());
         }

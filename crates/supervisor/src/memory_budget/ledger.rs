@@ -293,6 +293,7 @@ impl Ledger {
         let overtakers = younger.filter(|(_, entry)| {
             entry.stage == Stage::Running
                 && entry.usage.may_repeat
+                && entry.reserved_bytes == 0
                 && entry.stops == 0
                 && entry.usage.bytes >= self.levels.large
                 && (entry.owner == waiter.owner

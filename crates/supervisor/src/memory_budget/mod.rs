@@ -3,7 +3,9 @@
 //! * `gauge`: reads the kernel's account; `levels`: the thresholds.
 //! * `claim`: the handle of a run, a command or a restore; `entry`: what is known about it.
 //! * `ledger`: decides what is evicted, paused, stopped and admitted.
+//! * `allocator`: keeps freed memory out of the account.
 
+mod allocator;
 mod claim;
 mod entry;
 mod gauge;
@@ -20,7 +22,8 @@ use common::caller::Owner;
 use common::config::{Machine, MemoryConfig};
 use tokio::sync::{Notify, watch};
 
-pub use self::claim::{MemoryClaim, Repeat};
+pub use self::allocator::ReleasingAllocator;
+pub use self::claim::{MemoryClaim, Repeat, RestoreTurn};
 pub use self::entry::{ClaimKind, Consumer, MemoryUsage};
 use self::gauge::Gauge;
 use self::ledger::Ledger;
@@ -137,7 +140,9 @@ impl MemoryBudget {
     pub async fn reserve_exactly(&self, bytes: u64) -> Option<MemoryClaim> {
         for _ in 0..RESERVATIONS_MAX {
             let claim = self.reserve(bytes).await;
-            if self.0.gauge.available_bytes() >= self.0.levels.floor() + bytes {
+            if !claim.is_tracked()
+                || self.0.gauge.available_bytes() >= self.0.levels.floor() + bytes
+            {
                 return Some(claim);
             }
         }

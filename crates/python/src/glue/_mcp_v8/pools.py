@@ -61,7 +61,7 @@ class FinishedFuture(Future[Any]):
         self.check_timeout(timeout)
         return super().exception()
 
-    def add_done_callback(self, fn: Callable[[Self], object]) -> None:  # type: ignore[override]
+    def add_done_callback(self, fn: Callable[[Self], object]) -> None:
         """`asyncio.wrap_future` waits through a callback. Delaying it lets the timeouts of asyncio expire."""
         left_secs = self.end_time - _threaded_time()
         if left_secs > SIMULTANEOUS_SECS and getattr(fn, "__module__", None) == "asyncio.futures":

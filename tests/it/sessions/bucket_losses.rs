@@ -391,6 +391,8 @@ async fn collects_the_garbage_of_earlier_releases() {
         let mut command = Command::new(binary);
         command.env_clear().envs(bucket.server.environment());
         command.args(["--http-port", "0", "--s3-bucket", BUCKET]);
+        // Otherwise the garbage may be deleted before it reaches the bucket.
+        command.args(["--s3-durability", "commit"]);
         command.args(["--heap-ttl-secs", "1", "--directory-path"]);
         command.arg(bucket.path("old")).kill_on_drop(true);
         let node = Node::spawn(command, 1).await;

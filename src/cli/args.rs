@@ -101,7 +101,7 @@ pub enum Command {
     Key(Box<KeyArgs>),
     /// Administer a cluster: its members, leader and state
     Admin(Box<AdminArgs>),
-    /// Print the manual's index, or one of its pages
+    /// Print the manual's index or one of its pages, or search it
     Docs(super::docs::DocsArgs),
     /// Print a completion script for a shell
     Completions(super::completions::CompletionsArgs),

@@ -1,14 +1,18 @@
-//! `mcp-v8 docs`: prints a page of the manual, or one section of it.
+//! `mcp-v8 docs`: prints a page of the manual or one section of it, or searches the manual.
+
+mod headings;
+mod search;
 
 use std::io::Write as _;
 
 use clap::Args;
-use pulldown_cmark::{Event, HeadingLevel, Parser, Tag, TagEnd};
 
+use self::headings::{anchor_of, headings};
 use super::Exit;
 use super::terminal;
 
 const INDEX: &str = "README";
+const MATCHES_MAX: usize = 10;
 
 /// A page of the manual.
 #[derive(Debug)]
@@ -25,15 +29,27 @@ pub struct ManualPage {
 Examples:
   mcp-v8 docs                             List the pages
   mcp-v8 docs tutorials/data-analysis     Print a page
-  mcp-v8 docs docs/cluster.md#clocks      Print the section that a link or an error names")]
+  mcp-v8 docs reference/globals#sleep     Print the section that a link or an error names
+  mcp-v8 docs --search fork a session     List the sections that match these words")]
 pub struct DocsArgs {
     /// The page, optionally with #SECTION [default: the index]
     page: Option<String>,
+    /// List the sections that best match these words. The exit code is 1 if none does
+    #[arg(
+        long,
+        value_name = "WORDS",
+        num_args = 1..,
+        allow_hyphen_values = true,
+        conflicts_with = "page"
+    )]
+    search: Vec<String>,
 }
 
 #[derive(Debug, PartialEq, thiserror::Error)]
 enum LookupError {
-    #[error("the manual has no page {name:?}; run `mcp-v8 docs` to list the pages")]
+    #[error(
+        "the manual has no page {name:?}; run `mcp-v8 docs` to list the pages, or `mcp-v8 docs --search {name}` to search them"
+    )]
     Page { name: String },
     #[error("the page {page} has no section {anchor:?}; its sections are {}", anchors.join(", "))]
     Section {
@@ -43,14 +59,11 @@ enum LookupError {
     },
 }
 
-struct Heading {
-    anchor: String,
-    level: HeadingLevel,
-    offset: usize,
-}
-
-/// Prints the requested part of `manual`.
+/// Prints the requested part of `manual`, or the sections that match a search.
 pub fn docs(manual: &[ManualPage], args: &DocsArgs) -> anyhow::Result<Exit> {
+    if !args.search.is_empty() {
+        return print_matches(manual, &args.search.join(" "));
+    }
     match lookup(manual, args.page.as_deref().unwrap_or(INDEX)) {
         Ok(text) => {
             terminal::stdout().write_all(text.as_bytes())?;
@@ -63,23 +76,51 @@ pub fn docs(manual: &[ManualPage], args: &DocsArgs) -> anyhow::Result<Exit> {
     }
 }
 
+fn print_matches(manual: &[ManualPage], query: &str) -> anyhow::Result<Exit> {
+    let matches = search::search(manual, query, MATCHES_MAX);
+    let Some(best) = matches.first() else {
+        eprintln!(
+            "mcp-v8: no section of the manual matches {query:?}; try other words, or run `mcp-v8 docs` to list the pages"
+        );
+        return Ok(Exit::Failed);
+    };
+    let mut stdout = terminal::stdout();
+    for found in &matches {
+        writeln!(stdout, "{found}")?;
+    }
+    writeln!(
+        stdout,
+        "\nTo read a section: mcp-v8 docs {}",
+        best.reference
+    )?;
+    Ok(Exit::Completed)
+}
+
+/// Finds a page or a section. What a guide lacks is looked up in the reference page of the same name, because the
+/// reference pages link to each other without their directory.
 fn lookup(manual: &[ManualPage], reference: &str) -> Result<&'static str, LookupError> {
     let (path, anchor) = reference.split_once('#').unwrap_or((reference, ""));
     let wanted = page_name(path);
-    let page = manual
+    let names = [wanted.clone(), format!("reference/{wanted}")];
+    let mut pages = names
         .iter()
-        .find(|page| page_name(page.path) == wanted)
-        .ok_or_else(|| LookupError::Page {
-            name: path.to_owned(),
-        })?;
+        .filter_map(|name| manual.iter().find(|page| page_name(page.path) == *name));
+    let page = pages.next().ok_or_else(|| LookupError::Page {
+        name: path.to_owned(),
+    })?;
     if anchor.is_empty() {
-        Ok(page.text)
-    } else {
-        section(page, &anchor_of(anchor))
+        return Ok(page.text);
     }
+    let anchor = anchor_of(anchor);
+    section(page, &anchor).or_else(|error| {
+        pages
+            .find_map(|page| section(page, &anchor).ok())
+            .ok_or(error)
+    })
 }
 
-/// Links are relative to their own page, so the directories of the manual are ignored. File names are unique.
+/// Links are relative to their own page, so directories are ignored, except `reference`: its pages have the names of
+/// the guides.
 fn page_name(path: &str) -> String {
     let path = path.to_lowercase();
     let parts: Vec<&str> = path
@@ -88,7 +129,7 @@ fn page_name(path: &str) -> String {
         .skip_while(|part| matches!(*part, "." | ".." | "docs" | "tutorials"))
         .collect();
     match parts[..] {
-        [] | ["" | "index" | "llms.txt"] => INDEX.to_lowercase(),
+        [] | ["" | "index" | "llms.txt" | "reference"] => INDEX.to_lowercase(),
         _ => parts.join("/"),
     }
 }
@@ -110,31 +151,6 @@ fn section(page: &ManualPage, anchor: &str) -> Result<&'static str, LookupError>
     Ok(&page.text[first.offset..end])
 }
 
-fn headings(markdown: &str) -> Vec<Heading> {
-    let mut headings = Vec::new();
-    let mut title = String::new();
-    for (event, range) in Parser::new(markdown).into_offset_iter() {
-        match event {
-            Event::Start(Tag::Heading { .. }) => title.clear(),
-            Event::Text(text) | Event::Code(text) => title.push_str(&text),
-            Event::End(TagEnd::Heading(level)) => headings.push(Heading {
-                anchor: anchor_of(&title),
-                level,
-                offset: range.start,
-            }),
-            _ => {}
-        }
-    }
-    headings
-}
-
-/// The anchor that GitHub gives a heading.
-fn anchor_of(title: &str) -> String {
-    let mut anchor = title.to_lowercase().replace(' ', "-");
-    anchor.retain(|character| character.is_alphanumeric() || matches!(character, '-' | '_'));
-    anchor
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -150,6 +166,14 @@ mod tests {
             path: "tutorials/guide",
             text: GUIDE,
         },
+        ManualPage {
+            path: "reference/guide",
+            text: "# Reference\n## Last\nother\n## Limits\nten\n",
+        },
+        ManualPage {
+            path: "reference/globals",
+            text: "globals",
+        },
     ];
 
     #[test]
@@ -164,6 +188,16 @@ mod tests {
             let name = reference.to_owned();
             assert_eq!(lookup(MANUAL, reference), Err(LookupError::Page { name }));
         }
+    }
+
+    #[test]
+    fn the_reference_supplies_what_the_guides_lack() {
+        assert_eq!(lookup(MANUAL, "globals.md"), Ok("globals"));
+        assert_eq!(lookup(MANUAL, "guide#limits"), Ok("## Limits\nten\n"));
+        assert_eq!(
+            lookup(MANUAL, "docs/reference/guide.md#last"),
+            Ok("## Last\nother\n")
+        );
     }
 
     #[test]

@@ -6,6 +6,7 @@ mod api;
 mod errors;
 mod problems;
 mod settings;
+mod table_examples;
 mod tables;
 
 use std::path::Path;

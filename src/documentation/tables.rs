@@ -3,7 +3,7 @@
 use common::config::{Settings, table_schemas};
 use serde_json::{Value, json};
 
-use super::{check_generated_section, head, line, row};
+use super::{check_generated_section, head, line, row, table_examples};
 use crate::cli;
 
 /// One or more tables that have the same keys.
@@ -19,10 +19,18 @@ fn configuration_page_is_current() {
         add_table(name, schema, &mut sections);
     }
     let header = head(&["key", "type", "default", "meaning"]);
+    let mut examples = table_examples::read();
     let sections: Vec<_> = sections
         .iter()
-        .map(|Section { paths, rows }| format!("## `[{}]`\n\n{header}{rows}", paths.join("]`, `[")))
+        .map(|Section { paths, rows }| {
+            let title = paths.join("]`, `[");
+            let Some(example) = examples.remove(&paths[0]) else {
+                panic!("add `## {}` to {}", paths[0], table_examples::FILE);
+            };
+            format!("## `[{title}]`\n\n```toml\n{example}\n```\n\n{header}{rows}")
+        })
         .collect();
+    assert!(examples.is_empty(), "unknown tables: {examples:?}");
     check_generated_section("configuration.md", &sections.join("\n"));
 }
 

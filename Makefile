@@ -1,5 +1,5 @@
 # `make verify` never modifies source files; `make fix` does. The long tests are suites: see `scripts/test --list`.
-.PHONY: help build dist serve test quick advisories lint verify fix docs release-check bench agents fuzz
+.PHONY: help build dist serve test quick advisories lint verify fix docs site release-check bench agents fuzz
 
 help: ## List the targets
 	@sed -nE 's/^([a-z0-9-]+):.*## (.*)/  make \1|\2/p' $(MAKEFILE_LIST) | column -t -s '|'
@@ -38,7 +38,7 @@ verify: ## Run the format check, the lints, the Rust tests and the documentation
 	$(MAKE) lint
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps --workspace
-	scripts/test --suite repository,rust,guarantees,manual
+	scripts/test --suite repository,rust,guarantees,manual,reference,site
 
 fix: ## Format the Rust code and apply clippy's fixes
 	cargo fmt --all
@@ -46,7 +46,11 @@ fix: ## Format the Rust code and apply clippy's fixes
 
 docs: ## Regenerate the reference pages in docs/, and the list of suites
 	WRITE_DOCS=1 cargo test --locked --lib -- documentation::
+	scripts/test --suite reference -- --write
 	tests/suites/check.py --write
+
+site: ## Build the manual as a site with search, in target/site/html; SITE_FLAGS=--help lists the options
+	python=$$(python3 tests/suites/environment.py site) && "$$python" packaging/site/build.py "$${CARGO_TARGET_DIR:-target}/site" $(SITE_FLAGS)
 
 agents: ## Give an agent ten small coding tasks; MODEL=… names the model (default: a scripted one), PROGRAM=… an existing binary
 	[ "$(PROGRAM)" ] || cargo build --locked --release --bin mcp-v8

@@ -1,0 +1,1 @@
+"""Tests the site that packaging/site builds from the manual."""

@@ -6,7 +6,7 @@ The `sh` blocks of a page run in their order in one shell, in an empty directory
 machine (containers, a bucket, a build) is marked `sh elsewhere`, and is not run.
 
 Links have to lead somewhere too, and .env.example has to name what the compose files take. Of the written pages,
-only the upgrade guide may name an earlier release. Without a program, only these checks run.
+only the upgrade guide may name an earlier release. A guide may have 900 words of prose. Without a program, only these checks run.
 """
 import contextlib
 import ctypes
@@ -28,9 +28,12 @@ DOCS = ROOT / "docs"
 # tests/product/tutorials runs the first two pages and the tutorials, and tests/interop/counterparts/test_examples.py the others.
 RUN_ELSEWHERE = {"production.md", "python.md", "agents.md", "approvals.md", "commands.md", "git.md", "mcp-servers.md", "models.md",
                  "projects.md", "tools.md", "background.md"}
-PAGES = [ROOT / "README.md", *sorted(page for page in DOCS.glob("*.md") if page.name not in RUN_ELSEWHERE)]
+PAGES = [ROOT / "README.md", *sorted(page for page in (*DOCS.glob("*.md"), *DOCS.glob("reference/*.md")) if page.name not in RUN_ELSEWHERE)]
 REFERENCE = {DOCS / f"{name}.md" for name in ("api", "configuration", "errors", "metrics", "problems", "settings")}
 WRITTEN = sorted(set(DOCS.rglob("*.md")) - REFERENCE)
+# The index lists performance.md and compatibility.md with the reference: they are for looking up figures and versions.
+GUIDES = [ROOT / "README.md", *sorted(set(WRITTEN) - {*DOCS.glob("reference/*.md"), DOCS / "performance.md", DOCS / "compatibility.md"})]
+GUIDE_WORDS_MAX = 900
 BLOCK = re.compile(r"^ *```sh\n(.*?)^ *```\n(?:\n* *```(?:json|text)\n(.*?)^ *```\n)?", re.M | re.S)
 
 
@@ -145,11 +148,27 @@ def old_releases():
                 yield f"{page.relative_to(ROOT)}:{number}: release {release} belongs in docs/upgrading.md or CHANGELOG.md"
 
 
+def prose_words(markdown: str) -> int:
+    """Counts the words outside code blocks and tables. A code span is one word, and a link counts only its text."""
+    text = re.sub(r"^ *(`{3,}).*?^ *\1$", "", markdown, flags=re.M | re.S)
+    text = re.sub(r"^ *\|.*|<!--.*?-->|!\[.*?\]\(.*?\)|(?<=\])\([^)\s]+\)", "", text, flags=re.M)
+    return sum(any(map(str.isalnum, word)) for word in re.sub(r"(`+).+?\1", "code", text).split())
+
+
+def long_guides():
+    """Reports each guide that has too much prose."""
+    for page in GUIDES:
+        if (words := prose_words(page.read_text())) > GUIDE_WORDS_MAX:
+            yield (f"{page.relative_to(ROOT)}: {words} words of prose, but a guide may have {GUIDE_WORDS_MAX}; "
+                   "move its exceptions and limits to docs/reference/, or split it by job")
+
+
 def main():
     linked = {*ROOT.glob("*.md"), *ROOT.glob("*/*.md"), *ROOT.glob("crates/**/*.md"), *WRITTEN}
     faults = [fault for page in sorted(linked) for fault in links(page)]
     faults += variables()
     faults += old_releases()
+    faults += long_guides()
     if len(sys.argv) > 1:
         faults += commands(pathlib.Path(sys.argv[1]).resolve())
     sys.exit("\n\n".join(faults) or 0)

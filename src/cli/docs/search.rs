@@ -136,13 +136,16 @@ impl Section {
             .map_or(&self.page_title, |(title, _)| title);
         let in_heading = WordCounts::new(heading, terms);
         let in_page_title = WordCounts::new(&self.page_title, terms);
+        // "Secrets" is a better heading for that word than "Rotating the cluster secret".
+        let heading_share = in_heading.matched_terms() as f64 / in_heading.words.max(1.0);
+        let heading_bonus = HEADING_BONUS * (0.5 + heading_share);
         let length = 1.0 - LENGTH_WEIGHT + LENGTH_WEIGHT * count.words / average_words;
         let mut score = 0.0;
         let mut matched = 0.0;
         for (index, rarity) in rarities.iter().enumerate() {
             let frequency = count.terms[index];
             let weight = frequency * (SATURATION + 1.0) / (frequency + SATURATION * length)
-                + HEADING_BONUS * in_heading.terms[index].min(1.0)
+                + heading_bonus * in_heading.terms[index].min(1.0)
                 + PAGE_TITLE_BONUS * in_page_title.terms[index].min(1.0);
             score += rarity * weight;
             if weight > 0.0 {
@@ -288,6 +291,13 @@ mod tests {
     #[test]
     fn a_heading_outranks_a_mention() {
         assert_eq!(references("SECRET"), ["network#secrets", "network#rules"]);
+    }
+
+    #[test]
+    fn an_exact_heading_outranks_a_longer_one() {
+        let text = "# Page\n## Rotating the cluster secret\nA secret.\n## Secrets\nCode sees only placeholders.\n";
+        let manual = [ManualPage { path: "page", text }];
+        assert_eq!(search(&manual, "secret", 1)[0].reference, "page#secrets");
     }
 
     #[test]

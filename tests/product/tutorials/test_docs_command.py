@@ -32,10 +32,29 @@ class DocsCommand(unittest.TestCase):
             assert output_of("docs", reference).startswith("#")
 
     def test_an_unknown_page_or_section_is_a_usage_error(self):
-        for reference, remedy in ("clustre", "mcp-v8 docs"), ("cluster#clock", "clocks"):
+        for reference, remedy in ("clustre", "mcp-v8 docs --search clustre"), ("cluster#clock", "clocks"):
             done = subprocess.run([PROGRAM, "docs", reference], capture_output=True, text=True, check=False)
             assert (done.returncode, done.stdout) == (2, "")
             assert remedy in done.stderr
+
+    def test_a_search_lists_sections_that_can_be_printed(self):
+        for words, expected in (
+            (["secrets"], "network"),
+            (["--allow-net"], "network"),
+            (["fork", "a", "session"], "sessions"),
+            (["how do I restore a backup?"], "backup"),
+            (["put_template"], "reference/python-library"),
+        ):
+            references = re.findall(r"^(\S+)  \(", output_of("docs", "--search", *words), re.MULTILINE)
+            assert expected in [reference.partition("#")[0] for reference in references[:5]], (words, references)
+            assert len(references) <= 10
+            for reference in references:
+                assert output_of("docs", reference).startswith("#")
+
+    def test_a_search_without_matches_fails(self):
+        done = subprocess.run([PROGRAM, "docs", "--search", "xylophone"], capture_output=True, text=True, check=False)
+        assert (done.returncode, done.stdout) == (1, "")
+        assert "xylophone" in done.stderr
 
     def test_the_short_help_fits_100_lines(self):
         assert len(output_of("-h").splitlines()) <= 100

@@ -28,7 +28,8 @@ DOCS = ROOT / "docs"
 # tests/product/tutorials runs the first two pages and the tutorials, and tests/interop/counterparts/test_examples.py the others.
 RUN_ELSEWHERE = {"production.md", "python.md", "agents.md", "approvals.md", "commands.md", "git.md", "mcp-servers.md", "models.md",
                  "projects.md", "tools.md", "background.md"}
-PAGES = [ROOT / "README.md", *sorted(page for page in (*DOCS.glob("*.md"), *DOCS.glob("reference/*.md")) if page.name not in RUN_ELSEWHERE)]
+PAGES = [ROOT / "README.md", *sorted(page for page in DOCS.glob("*.md") if page.name not in RUN_ELSEWHERE),
+         *sorted(DOCS.glob("reference/*.md"))]
 REFERENCE = {DOCS / f"{name}.md" for name in ("api", "configuration", "errors", "metrics", "problems", "settings")}
 WRITTEN = sorted(set(DOCS.rglob("*.md")) - REFERENCE)
 # The index lists performance.md and compatibility.md with the reference: they are for looking up figures and versions.
@@ -79,12 +80,12 @@ def run(page, home):
         except subprocess.TimeoutExpired:
             status = "no end within 180 s"
     if status:
-        yield f"{page.name}: ended with {status}\n{(home / 'log').read_text()[-3000:]}"
+        yield f"{page.relative_to(ROOT)}: ended with {status}\n{(home / 'log').read_text()[-3000:]}"
         return
     for number, (commands, shown) in enumerate(blocks):
         printed = (home / str(number)).read_text()
         if not matches(printed, shown):
-            yield f"{page.name}:\n{commands}printed\n{printed}\nand not\n{shown}"
+            yield f"{page.relative_to(ROOT)}:\n{commands}printed\n{printed}\nand not\n{shown}"
 
 
 def commands(program):

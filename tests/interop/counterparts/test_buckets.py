@@ -1,4 +1,4 @@
-"""MinIO and Ceph as the self-hosted S3 servers of docs/backup.md."""
+"""MinIO and Ceph as the self-hosted S3 servers of docs/backup.md and docs/s3.md."""
 
 import re
 import shutil

@@ -1,4 +1,4 @@
-"""Squid, with Debian's configuration and a password, as the outbound proxy of docs/network.md."""
+"""Squid, with Debian's configuration and a password, as the outbound proxy of docs/reference/network.md."""
 
 import shutil
 from base64 import b64encode

@@ -144,7 +144,7 @@ class ManagedCluster(Cluster):
 
     @contextlib.contextmanager
     def maintenance(self, node: Node) -> Iterator[None]:
-        """The procedure "Node maintenance" of docs/cluster.md. The block runs while the node is stopped."""
+        """The procedure "Node maintenance" of docs/cluster-maintenance.md. The block runs while the node is stopped."""
         self.admin("drain", node.name)
         self.stop(node)
         yield

@@ -154,7 +154,7 @@ fn advice(code: ErrorCode) -> &'static str {
             "`mcp-v8 admin engines` lists the engines and what is stored for each."
         }
         ErrorCode::EngineSuspended => {
-            "[Migrate](upgrading.md#migrate-a-session) the session, rebuild the template, or wait for `admin engines resume`."
+            "[Migrate](reference/engines.md#migrate-a-session) the session, rebuild the template, or wait for `admin engines resume`."
         }
         ErrorCode::HeapDamaged => {
             "`reset` the session to an earlier heap, or restore a [backup](backup.md)."

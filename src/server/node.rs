@@ -18,6 +18,7 @@ use runs::metrics;
 use runs::templates::Preloader;
 use service::Services;
 use service::erasure::{Cleaner, Coordinator};
+use service::migration::EngineSweeper;
 use stored_data::archive::Archive;
 use stored_data::backup::Schedule;
 use stored_data::history_packs::Packer;
@@ -41,6 +42,7 @@ pub(super) struct Node {
     python_setup: AbortOnDropHandle<()>,
     directory_sweeper: AbortOnDropHandle<()>,
     project_recovery: ProjectRecovery,
+    engine_sweeper: Option<EngineSweeper>,
     packer: Packer,
     erasure_coordinator: Coordinator,
     cleaner: Cleaner,
@@ -145,6 +147,7 @@ impl Node {
             packer,
             cleaner,
             project_recovery: ProjectRecovery::start(services.agents.clone()),
+            engine_sweeper: EngineSweeper::start(&services),
             preloader: Preloader::start(
                 services.templates.clone(),
                 services.ready.clone(),
@@ -174,6 +177,7 @@ impl Node {
         drop(self.python_setup);
         drop(self.directory_sweeper);
         drop(self.project_recovery);
+        drop(self.engine_sweeper);
         let services = self.services;
         if let Some(sessions) = services.sessions {
             sessions.close().await;

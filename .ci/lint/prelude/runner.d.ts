@@ -3,6 +3,7 @@
 declare namespace Prelude {
   interface Host {
     compileCommonJs: (path: string, text: string) => Function;
+    functionScopes: (source: string, ...texts: string[]) => (string[][] | undefined)[];
     /** Maps the `path:line:column` positions in `text` from generated JavaScript to TypeScript. */
     mapSourcePositions: (text: string) => string;
     stripTypes: (path: string, text: string, jsx?: object) => string;

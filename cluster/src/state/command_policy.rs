@@ -62,6 +62,9 @@ impl CommandPolicy {
             Kind::SetEngineState(set)         => (Wait,   Allow,  used(set.suspended.is_some(), EngineSuspension)),
             Kind::PutEngine(_)                => (Wait,   Refuse, 0),
             Kind::RecordMigrationObstacle(_)  => (NoWait, Refuse, MigrationObstacles.level()),
+            Kind::SetMovePolicy(_)            => (Wait,   Allow,  MovePolicies.level()),
+            Kind::DeferMove(_)                => (NoWait, Refuse, MovePolicies.level()),
+            Kind::ClearMoveNotice(_)          => (NoWait, Refuse, MovePolicies.level()),
             Kind::HandOver(_)                 => (Wait,   Refuse, Owners.level()),
             // Erasure. A restored cluster repeats the steps that the archive lacks.
             Kind::BeginErasure(_)             => (Wait,   Allow,  Erasures.level()),
@@ -172,7 +175,9 @@ fn commit_level(commit: &proto::CommitHeap) -> u32 {
 }
 
 fn move_level(command: &proto::MoveSession) -> u32 {
-    used(command.keeps_left, PreviousHeaps).max(used(!command.engine_id.is_empty(), EngineMoves))
+    used(command.keeps_left, PreviousHeaps)
+        .max(used(!command.engine_id.is_empty(), EngineMoves))
+        .max(used(!command.notice.is_empty(), MovePolicies))
 }
 
 fn create_task_level(create: &proto::CreateTask) -> u32 {

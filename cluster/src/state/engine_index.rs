@@ -4,7 +4,7 @@ use prost::Message as _;
 
 use super::store::{Store, StoreError};
 use super::table::Table;
-use crate::proto::{EngineRecord, EngineState};
+use crate::proto::{DeferralKind, EngineRecord, EngineState, MovePolicy, SessionRecord};
 
 /// All engine records. A cluster has about one for each release that it has run.
 #[derive(Debug, Default)]
@@ -44,7 +44,22 @@ impl EngineIndex {
     }
 }
 
+impl SessionRecord {
+    /// Why the session was not moved under `policy`, unless it has yet to be tried.
+    pub fn deferral_under(&self, policy: &MovePolicy) -> Option<DeferralKind> {
+        self.move_deferral
+            .filter(|deferral| deferral.policy_index == policy.index)
+            .map(|deferral| deferral.kind())
+    }
+}
+
 impl EngineRecord {
+    /// The policy by which the engine's sessions move. Retirement supersedes it.
+    pub fn active_move_policy(&self) -> Option<MovePolicy> {
+        self.move_policy
+            .filter(|_| self.state() != EngineState::Retired)
+    }
+
     /// Whether the engine is stopped until an operator resumes it. Retirement supersedes a suspension.
     pub fn is_suspended(&self) -> bool {
         self.suspended && self.state() != EngineState::Retired

@@ -117,6 +117,8 @@ pub enum Feature {
     ConsoleStreams,
     /// A request can move a file, and its commit records that change.
     FileMoves,
+    /// The nodes move an engine's sessions by its policy, and record the outcome with each session.
+    MovePolicies,
 }
 
 impl Feature {
@@ -167,7 +169,8 @@ impl Feature {
             Self::KeptProcesses
             | Self::ConnectionWrites
             | Self::ConsoleStreams
-            | Self::FileMoves => 13,
+            | Self::FileMoves
+            | Self::MovePolicies => 13,
         }
     }
 }

@@ -31,6 +31,7 @@ mod task_pause;
 mod task_queue;
 mod templates;
 
+pub use self::apply::MOVE_NOTICE_BYTES_MAX;
 pub use self::apply::{AGENT_DATA_BYTES_MAX, AGENT_EVENT_BYTES_MAX, NOTIFICATIONS_MAX};
 pub use self::apply::{
     APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, CAPABILITIES_MAX, CODE_BYTES_MAX,

@@ -9,6 +9,7 @@
 //! * `files`: the file API of sessions, where a write is a run; `diff`: differences between texts or file trees.
 //! * `ports`: the processes that a session keeps, and connections to their ports, through any node.
 //! * `templates`: creates, shares and rebuilds templates.
+//! * `carry`: copies a heap's files and variables into this node's engine.
 //! * `tools`: tool calls from code; `client_tools`: the tools that a request declares and its client runs.
 //! * `client_calls`: cancellations, forms and resumed streams of MCP calls through any node.
 //! * `client_grants`: the mounts, hosts and packages of each stdio client.
@@ -16,6 +17,7 @@
 //! * `metrics`: Prometheus metrics; `readiness`: the state behind `/readyz`; `gzip`: compression of archives.
 
 pub mod capability;
+pub mod carry;
 pub mod client_calls;
 pub mod client_grants;
 pub mod client_tools;

@@ -102,7 +102,9 @@ pub use self::history::search::SessionQuery;
 pub use self::history::variables::Variables;
 pub use self::history::{Commit, CommitPage, Point, SessionInfo, SessionPage};
 pub use self::identity::{CreationKey, check_id, generate_name};
-pub use self::lock::{EarlierRun, RunOutcome, Scope, SessionLock, StatefulRun};
+pub use self::lock::{
+    EarlierRun, MoveNotice, MoveTrigger, RunOutcome, Scope, SessionLock, StatefulRun,
+};
 use self::metrics::SessionMetrics;
 pub use self::python_template::{
     PYTHON_BUILD_WAIT_MAX, PYTHON_TEMPLATE, PYTHON_TEMPLATE_PREFIX, PythonError, PythonTemplate,
@@ -170,6 +172,8 @@ struct Inner {
     comparisons: FairSemaphore,
     /// Limits concurrent read-only inspections.
     inspections: FairSemaphore,
+    /// Limits the concurrent extractions of moving sessions, which would otherwise delay downloads.
+    extractions: FairSemaphore,
     /// Permits for the inspections of other nodes. With shared permits, two nodes could wait for each other.
     peer_inspections: FairSemaphore,
     tasks: TaskTracker,
@@ -243,6 +247,7 @@ impl Sessions {
             engine_exports: FairSemaphore::new(transfer::ENGINE_EXPORTS_MAX),
             comparisons: FairSemaphore::new(history::compare::COMPARISONS_MAX),
             inspections: FairSemaphore::new(history::inspect::INSPECTIONS_MAX),
+            extractions: FairSemaphore::new(history::inspect::extractions_max()),
             peer_inspections: FairSemaphore::new(history::inspect::INSPECTIONS_MAX),
             tasks: TaskTracker::new(),
         });

@@ -115,7 +115,7 @@ impl Sessions {
     }
 
     /// Like [`Self::python_template`], but returns the second template if that is preferred and exists.
-    pub(crate) fn best_python_template(&self, prefers_second: bool) -> Result<TemplateHeap, Error> {
+    pub fn best_python_template(&self, prefers_second: bool) -> Result<TemplateHeap, Error> {
         let first = self.python_template()?;
         if prefers_second
             && let PythonTemplate::Named(name) = &*self.inner.python_template.borrow()

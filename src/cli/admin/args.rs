@@ -490,6 +490,20 @@ pub enum EnginesCommand {
         #[arg(value_name = "ENGINE")]
         engine: String,
     },
+    /// Make the nodes move an engine's sessions to their own engine: each at its next run, and the others in the background
+    Move {
+        #[arg(value_name = "ENGINE")]
+        engine: String,
+        /// Copy the files and variables of a session that cannot be replayed exactly; its next reply names what is absent
+        #[arg(long)]
+        carry_values: bool,
+        /// The share of each node's CPUs for sessions that nobody uses; with 0, sessions move only at their next run
+        #[arg(long, value_name = "PERCENT", default_value_t = 10, value_parser = clap::value_parser!(u32).range(0..=100))]
+        sweep_percent: u32,
+        /// Leave the remaining sessions in the engine
+        #[arg(long, conflicts_with_all = ["carry_values", "sweep_percent"])]
+        stop: bool,
+    },
     /// Move all owners' sessions from an engine to the endpoint's engine, and list what remains; safe to repeat
     Migrate {
         #[arg(value_name = "ENGINE")]

@@ -7,6 +7,8 @@ use cluster::proto::admin_client::AdminClient;
 use cluster::proto::{EngineDependents, EngineUsageRequest};
 use serde::Serialize;
 
+use super::engine_move::Moving;
+
 /// Time limit for one node's scan of all sessions, tags and tasks.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of dependents of each kind in human-readable output.
@@ -15,10 +17,13 @@ const PRINTED_MAX: usize = 10;
 /// Everything that can still run code in an engine, apart from unreferenced heaps.
 #[derive(Serialize)]
 pub struct EngineUsage {
-    sessions: Dependents,
+    pub sessions: Dependents,
     pub tags: Dependents,
     templates: Dependents,
     pub tasks: Dependents,
+    /// `status` reports this beside the dependents.
+    #[serde(skip)]
+    pub moving: Option<Moving>,
 }
 
 /// The dependents of one kind. `listed` has the first of them.
@@ -52,6 +57,7 @@ impl EngineUsage {
                     tags: reply.tags?.into(),
                     templates: reply.templates?.into(),
                     tasks: reply.tasks?.into(),
+                    moving: reply.moving.map(Moving::from),
                 });
             }
         }

@@ -7,6 +7,7 @@ mod connection;
 mod contents;
 mod drain;
 mod engine_migration;
+mod engine_move;
 mod engine_usage;
 mod engines;
 mod erase;
@@ -186,6 +187,20 @@ async fn run(args: &AdminArgs) -> Result<Exit, AdminError> {
                 }
                 EnginesCommand::Resume { engine } => {
                     engines::resume(&connection, form, engine).await
+                }
+                EnginesCommand::Move {
+                    engine,
+                    carry_values,
+                    sweep_percent,
+                    stop,
+                } => {
+                    let request = cluster::proto::MoveEngineRequest {
+                        id: engine.clone(),
+                        stop: *stop,
+                        carry_values: *carry_values,
+                        sweep_percent: *sweep_percent,
+                    };
+                    engine_move::set_policy(&connection, form, request).await
                 }
                 EnginesCommand::Migrate { engine, dry_run } => {
                     Box::pin(engine_migration::migrate(

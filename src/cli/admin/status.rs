@@ -9,6 +9,7 @@ use wire::diagnosis::{ClusterProblem, StateHash, voters};
 
 use super::args::OutputFormat;
 use super::connection::Connection;
+use super::engine_move::Moving;
 use super::engine_usage::EngineUsage;
 use super::erase::ErasureReport;
 use super::error::AdminError;
@@ -51,6 +52,8 @@ struct EngineRow {
     older_than: Vec<String>,
     /// Null if no endpoint could report it.
     usage: Option<EngineUsage>,
+    /// Null unless `admin engines move` is in effect.
+    moving: Option<Moving>,
 }
 
 #[derive(Serialize)]
@@ -121,6 +124,7 @@ pub async fn status(connection: &Connection, form: OutputFormat) -> Result<Exit,
     let mut status = summary(&survey, &hashes);
     for engine in &mut status.engines {
         engine.usage = EngineUsage::fetch(survey.channels_with_leader(), &engine.id).await;
+        engine.moving = engine.usage.as_mut().and_then(|usage| usage.moving.take());
     }
     print(form, &status, table)?;
     Ok(if status.problems.is_empty() {
@@ -173,6 +177,7 @@ fn engine_rows(survey: &Survey) -> Vec<EngineRow> {
                 suspended: false,
                 older_than: Vec::new(),
                 usage: None,
+                moving: None,
             });
             row.suspended |= notice.suspended;
             if notice.older {
@@ -187,17 +192,28 @@ fn engine_warnings(engine: &EngineRow) -> String {
     let id = &engine.id;
     let subject = format!("\n\nwarning: engine {id:.16} (V8 {})", engine.v8_version);
     let mut text = String::new();
+    let sessions = engine.usage.as_ref().map(|usage| usage.sessions.count);
     if !engine.older_than.is_empty() {
         let nodes = engine.older_than.join(", ");
-        text += &format!(
-            "{subject} is older than that of {nodes}: run `mcp-v8 admin engines migrate {id:.16}`, then retire it"
-        );
+        let advice = match (&engine.moving, sessions) {
+            (_, Some(0)) => {
+                format!("resolve anything below, and run `mcp-v8 admin engines retire {id:.16}`")
+            }
+            (Some(_), _) => "retire it once its sessions have moved".to_owned(),
+            (None, _) => format!(
+                "run `mcp-v8 admin engines move {id:.16}` or `mcp-v8 admin engines migrate {id:.16}`, then retire it"
+            ),
+        };
+        text += &format!("{subject} is older than that of {nodes}: {advice}");
     }
     if engine.suspended {
         text +=
             &format!("{subject} is suspended until you run `mcp-v8 admin engines resume {id:.16}`");
     }
     text += "\n  ";
+    if let Some((moving, sessions)) = engine.moving.as_ref().zip(sessions) {
+        text += &format!("{}\n  ", moving.line(sessions));
+    }
     match &engine.usage {
         Some(usage) => text += &usage.lines().join("\n  "),
         None => {

@@ -4,7 +4,8 @@ use base::names::Name;
 use cluster::proto::{
     AddEngineReply, AddEngineRequest, EngineSuspensionReply, EngineUsageReply,
     ListEngineSessionsReply, ListEngineSessionsRequest, ListEnginesReply, MigrateSessionReply,
-    MigrateSessionRequest, OwnedName, SetEngineReply, SetEngineRequest,
+    MigrateSessionRequest, MoveEngineReply, MoveEngineRequest, OwnedName, SetEngineReply,
+    SetEngineRequest,
 };
 use common::audit::AuditNote;
 use common::caller::Owner;
@@ -85,6 +86,22 @@ pub(super) async fn confirm(
     })
 }
 
+pub(super) async fn set_move_policy(
+    services: &Services,
+    request: &MoveEngineRequest,
+) -> Reply<MoveEngineReply> {
+    audit(&request.id);
+    audit_change(match (request.stop, request.carry_values) {
+        (true, _) => "stop",
+        (false, true) => "carry_values",
+        (false, false) => "replay",
+    });
+    let reply = services.migrator().set_policy(request).await;
+    reply
+        .map(Response::new)
+        .map_err(|error| migration_failed(&error))
+}
+
 pub(super) async fn usage(services: &Services, engine: &str) -> Reply<EngineUsageReply> {
     let usage = services.migrator().usage(engine).await;
     usage
@@ -150,7 +167,9 @@ pub(super) async fn migrate_session(
             | Obstacle::Workspace { .. }
             | Obstacle::UnfinishedProgram,
         ) => "blocked",
-        Err(Obstacle::Changed | Obstacle::NotCompared(_) | Obstacle::Failed(_)) => "failed",
+        Err(
+            Obstacle::Changed | Obstacle::Slow | Obstacle::NotCompared(_) | Obstacle::Failed(_),
+        ) => "failed",
     };
     audit_change(outcome);
     Ok(MigrateSessionReply {

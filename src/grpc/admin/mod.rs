@@ -24,12 +24,12 @@ use cluster::proto::{
     EraseRequest, ErasureStatus, FinishMcpLoginReply, FinishMcpLoginRequest,
     ListEngineSessionsReply, ListEngineSessionsRequest, ListEnginesReply, ListEnginesRequest,
     ListErasuresReply, ListErasuresRequest, ListKeysReply, ListKeysRequest, McpLogoutReply,
-    McpLogoutRequest, MemberChange, MigrateSessionReply, MigrateSessionRequest, MoveLeadReply,
-    MoveLeadRequest, NodeStatusReply, NodeStatusRequest, PurgeLogReply, PurgeLogRequest,
-    ReclaimReply, ReclaimRequest, ResumeEngineRequest, RevokeKeyReply, RevokeKeyRequest,
-    SetDrainingReply, SetDrainingRequest, SetEngineReply, SetEngineRequest, SetTasksPausedReply,
-    SetTasksPausedRequest, StateHashReply, StateHashRequest, SuspendEngineRequest,
-    TakeSnapshotReply, TakeSnapshotRequest, Target,
+    McpLogoutRequest, MemberChange, MigrateSessionReply, MigrateSessionRequest, MoveEngineReply,
+    MoveEngineRequest, MoveLeadReply, MoveLeadRequest, NodeStatusReply, NodeStatusRequest,
+    PurgeLogReply, PurgeLogRequest, ReclaimReply, ReclaimRequest, ResumeEngineRequest,
+    RevokeKeyReply, RevokeKeyRequest, SetDrainingReply, SetDrainingRequest, SetEngineReply,
+    SetEngineRequest, SetTasksPausedReply, SetTasksPausedRequest, StateHashReply, StateHashRequest,
+    SuspendEngineRequest, TakeSnapshotReply, TakeSnapshotRequest, Target,
 };
 use common::audit::{AuditNote, NameList};
 use service::Services;
@@ -242,6 +242,10 @@ impl Admin for AdminService {
         engine_calls::confirm(&self.services, change)
             .await
             .map(Response::new)
+    }
+
+    async fn move_engine(&self, request: Request<MoveEngineRequest>) -> Reply<MoveEngineReply> {
+        engine_calls::set_move_policy(&self.services, request.get_ref()).await
     }
 
     async fn engine_usage(&self, request: Request<EngineUsageRequest>) -> Reply<EngineUsageReply> {

@@ -30,7 +30,7 @@ enum RequiredCredentials {
     Key(Audience, ResourceKind),
 }
 
-const TABLE: [(&str, RequiredCredentials); 65] = [
+const TABLE: [(&str, RequiredCredentials); 66] = [
     (
         "Tags/Put",
         RequiredCredentials::Key(Audience::Users, ResourceKind::Nothing),
@@ -70,6 +70,7 @@ const TABLE: [(&str, RequiredCredentials); 65] = [
     ("Admin/SetEngine", RequiredCredentials::Secret),
     ("Admin/SuspendEngine", RequiredCredentials::Secret),
     ("Admin/ResumeEngine", RequiredCredentials::Secret),
+    ("Admin/MoveEngine", RequiredCredentials::Secret),
     ("Admin/ListEngineSessions", RequiredCredentials::Secret),
     ("Admin/EngineUsage", RequiredCredentials::Secret),
     ("Admin/MigrateSession", RequiredCredentials::Secret),

@@ -87,5 +87,13 @@ module.exports = Object.assign(Module, {
 // How the node has an import prepared, and how it reads a session's lock.
 Object.defineProperty(Module, "_prepareImport", { value: () => require("internal:modules/prepare")() });
 Object.defineProperty(Module, "_installedPackages", { value: () => require("internal:modules/installed").list() });
+// For the scripts that carry a session's values to another engine, in crates/runs/src/carry/.
+Object.defineProperty(Module, "_functionScopes", { value: host.functionScopes });
+Object.defineProperty(Module, "_packageTables", {
+  value: () => {
+    const { installed, asked } = require("internal:modules/installed");
+    return { installed, asked, shared: require("internal:modules/registry").shared };
+  },
+});
 // For the tests that move a process between CPU models, which have no Python.
 Object.defineProperty(Module, "_multiplyMatrices", { value: host.multiplyMatrices });

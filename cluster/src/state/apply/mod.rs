@@ -18,6 +18,7 @@ mod blobs;
 mod client_calls;
 mod commits;
 mod contributors;
+mod engine_moves;
 mod engines;
 mod erasure;
 mod garbage;
@@ -55,6 +56,7 @@ use prost::Message as _;
 pub use self::agent_rows::{AGENT_DATA_BYTES_MAX, AGENT_EVENT_BYTES_MAX};
 pub(super) use self::agents::DELETED_MAX as AGENT_ROWS_DELETED_MAX;
 pub use self::approvals::{APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, open_approvals};
+pub use self::engine_moves::MOVE_NOTICE_BYTES_MAX;
 pub use self::history::PACKED_COMMITS_MAX;
 pub use self::idempotency::KEY_TTL_MS;
 pub use self::limits::{
@@ -297,6 +299,9 @@ fn dispatch<V: View>(
         Kind::CreateSession(command) => sessions::create(rows, context, command),
         Kind::MoveSession(command) => sessions::move_to(rows, context, command),
         Kind::RecordMigrationObstacle(command) => sessions::record_obstacle(rows, command),
+        Kind::SetMovePolicy(command) => engine_moves::set_policy(rows, context, command),
+        Kind::DeferMove(command) => engine_moves::defer(rows, command),
+        Kind::ClearMoveNotice(command) => engine_moves::clear_notice(rows, &command),
         Kind::RenameSession(command) => sessions::rename(rows, context, command),
         Kind::CreateTask(command) => tasks::create(rows, context, command),
         Kind::AssignTask(command) => tasks::assign(rows, context, &command),

@@ -172,8 +172,9 @@ pub(super) fn move_to<V: View>(
     context: &Context<'_>,
     command: proto::MoveSession,
 ) -> Result<Outcome, Abort> {
-    let fits =
-        limits::random_id(&command.session_id) && command.heap_id.len() <= limits::ID_BYTES_MAX;
+    let fits = limits::random_id(&command.session_id)
+        && command.heap_id.len() <= limits::ID_BYTES_MAX
+        && command.notice.len() <= super::engine_moves::MOVE_NOTICE_BYTES_MAX;
     require(fits, Reason::Invalid)?;
     let key = table::session(&command.session_id);
     let Some(mut record) = rows.record::<SessionRecord>(&key)? else {
@@ -184,12 +185,17 @@ pub(super) fn move_to<V: View>(
         require(record.heap_id == *expected, Reason::Conflict)?;
     }
     let left = record.clone();
+    // Another history may move, unless the owner has chosen this engine.
+    record
+        .move_deferral
+        .take_if(|deferral| deferral.kind() != proto::DeferralKind::Undone);
     if !command.engine_id.is_empty() {
         let Some(engine) = engines::get(rows, &command.engine_id)? else {
             return refuse(Reason::NotFound);
         };
         require(engine.state() != EngineState::Retired, Reason::WrongState)?;
         record.engine_id = command.engine_id;
+        record.move_deferral = super::engine_moves::deferral_on_entry(&engine);
     }
     require_heap(rows, &command.heap_id, &record.engine_id)?;
     garbage::hold(rows, &command.heap_id)?;
@@ -199,6 +205,7 @@ pub(super) fn move_to<V: View>(
     garbage::release(rows, &record.heap_id, context.time_ms)?;
     record.heap_id = command.heap_id;
     record.migration_obstacle.clear();
+    record.move_notice = command.notice;
     // Otherwise, a session that returns to an old heap would look idle.
     if context.level >= Feature::SessionIdentity.level() {
         record.reset_ms = context.time_ms;

@@ -268,6 +268,7 @@ pub fn prelude() -> Vec<Kind> {
             if_heap: Some(id(1)),
             engine_id: Vec::new(),
             keeps_left: false,
+            notice: String::new(),
         }),
         Kind::RenameSession(proto::RenameSession {
             session_id: id(2),
@@ -338,6 +339,7 @@ pub fn prelude() -> Vec<Kind> {
             if_heap: Some(Vec::new()),
             engine_id: id(1),
             keeps_left: false,
+            notice: String::new(),
         }),
         Kind::AssignTask(assign(4, 2, 1)),
         Kind::CommitHeap(proto::CommitHeap {
@@ -359,6 +361,7 @@ pub fn prelude() -> Vec<Kind> {
             if_heap: None,
             engine_id: Vec::new(),
             keeps_left: true,
+            notice: String::new(),
         }),
         Kind::CreateSession(create_session(4, 3)),
         Kind::RenameSession(proto::RenameSession {
@@ -582,6 +585,7 @@ fn random_command(draws: &mut SeededRng) -> Kind {
                 false => Vec::new(),
             },
             keeps_left: draws.once_in(2),
+            notice: String::new(),
         }),
         20 => Kind::RenameSession(proto::RenameSession {
             session_id: id(few),

@@ -62,6 +62,8 @@ pub enum Protocol {
     Cli,
     /// A tool call of an agent.
     Agent,
+    /// Work that a node does by an operator's standing order.
+    Node,
 }
 
 /// The objects that an action applied to, as far as the request names them.

@@ -13,6 +13,48 @@ use super::Executions;
 use crate::run::Execution;
 
 impl Executions {
+    /// Adds the contributors of the whole history of `original` to a heap that `principal` has built from its values.
+    pub(crate) async fn carry_contributors(
+        &self,
+        principal: &str,
+        original: HeapId,
+        heap: HeapId,
+    ) -> Result<(), Error> {
+        let mut contributors = Contributors::of(principal);
+        contributors.earlier_heap = original.0.to_vec();
+        while !contributors.earlier_heap.is_empty() {
+            let commit = self.cluster.state().commit(&contributors.earlier_heap);
+            let commit = commit.await?;
+            contributors.include_earlier(commit);
+        }
+        self.add_contributors(principal, heap, contributors).await
+    }
+
+    async fn add_contributors(
+        &self,
+        principal: &str,
+        heap: HeapId,
+        contributors: Contributors,
+    ) -> Result<(), Error> {
+        if contributors == Contributors::of(principal) {
+            return Ok(());
+        }
+        let command = Kind::AddContributors(AddContributors {
+            heap_id: heap.0.to_vec(),
+            contributors: Some(contributors),
+        });
+        let writer = Writer {
+            principal,
+            owner: "",
+        };
+        let deadline = Caller::anonymous_admin().deadline();
+        // The command is refused only if the run has committed nothing.
+        Proposal::new(&self.cluster, command, writer, deadline)
+            .send()
+            .await?;
+        Ok(())
+    }
+
     /// Adds the contributors of `original` to the heap that its replay by `principal` has committed.
     pub(super) async fn copy_contributors(
         &self,
@@ -33,26 +75,7 @@ impl Executions {
             let mut contributors = Contributors::of(principal);
             contributors.add(&commit.principal);
             contributors.include(commit.contributors.as_ref());
-            if contributors != Contributors::of(principal) {
-                let command = Kind::AddContributors(AddContributors {
-                    heap_id: heap.0.to_vec(),
-                    contributors: Some(contributors),
-                });
-                // The command is refused only if the replay has committed nothing.
-                let writer = Writer {
-                    principal,
-                    owner: "",
-                };
-                Proposal::new(
-                    &self.cluster,
-                    command,
-                    writer,
-                    Caller::anonymous_admin().deadline(),
-                )
-                .send()
-                .await?;
-            }
-            Ok(())
+            self.add_contributors(principal, heap, contributors).await
         };
         copy.await.map_err(|error: Error| {
             tracing::warn!(%original, %error, "cannot record the contributors of a replay");

@@ -18,6 +18,7 @@
 //! * `python`: the limits and preconditions of Python runs; `python_build`: the run that builds their template.
 //! * `local_template`: the Python template of a process without sessions; `python_progress`: what its runs wait for.
 //! * `connections`: TCP connections, and their passage from one execution to the next.
+//! * `engine_move`: moves a session to this node's engine before its run.
 //! * `erase`: removes the executions of an erased owner, session or task.
 //! * `program`: durable programs; `commands`: shell commands; `fuzzing`: entry points for the fuzz targets.
 
@@ -30,6 +31,7 @@ mod connections;
 mod context;
 mod data_link;
 mod drive;
+mod engine_move;
 mod erase;
 mod error;
 mod events;
@@ -81,6 +83,7 @@ pub use self::limits::largest_limits;
 pub(crate) use admission::ExpectedRun;
 pub use cleanup::{CleanupSyntax, SKIPPED_CLEANUP_WARNING};
 pub use client::ClientEvent;
+pub use engine_move::SessionMover;
 pub use error::Error;
 pub use execution::{Execution, RequestSummary};
 pub use execution_error::{ExecutionError, NOT_REPEATED, task_failure};

@@ -55,6 +55,7 @@ pub(super) struct Inner {
     pub(super) feature_providers: FeatureProviders,
     /// Set if the node runs shell commands.
     pub(super) commands: OnceLock<Arc<Commands>>,
+    pub(super) mover: OnceLock<std::sync::Weak<dyn super::SessionMover>>,
     pub(super) python_progress: PythonProgress,
     /// Empty on a node with sessions.
     pub(super) local_templates: watch::Sender<LocalTemplates>,
@@ -136,6 +137,7 @@ impl Runs {
             memory,
             config,
             commands: OnceLock::new(),
+            mover: OnceLock::new(),
             python_progress: PythonProgress::default(),
             local_templates: watch::Sender::default(),
             second_template_load: DeferredLoad::default(),

@@ -11,7 +11,7 @@ use super::drive::FinishGuard;
 use super::limits::Limits;
 use super::program::{self, ProgramStart};
 use super::record::ExecutionEnd;
-use super::{Error, ExpectedRun, RunInputs, StoredReply, outcome};
+use super::{Error, ExpectedRun, RunInputs, Status, StoredReply, engine_move, outcome};
 use supervisor::{RunHost as _, SchedulingClass};
 
 /// A commit that takes longer than this is waiting for a disk or for other nodes, and no longer uses the CPU.
@@ -40,6 +40,15 @@ pub(super) async fn run_stateful(
             Err(error) => return inner.finish(record, Error::from(error)),
         },
     };
+    let mut move_notice = None;
+    if let Some(session) = lock.moving_session() {
+        let prepare = engine_move::prepare(&guard, lock.sessions(), session);
+        match record.cancel.run_until_cancelled(prepare).await {
+            Some(Ok(notice)) => move_notice = notice,
+            Some(Err(error)) => return inner.finish(record, Error::from(error)),
+            None => return inner.finish(record, outcome::cancelled()),
+        }
+    }
     drop(session_wait);
     record.context.phases.enter(Phase::Queue);
     let admitted = match inner.admission.admit(&record.owner, run.task.is_some()) {
@@ -69,6 +78,13 @@ pub(super) async fn run_stateful(
         }
         Some(start) => program::drive(&guard, lock, run, inputs, limits, *start).await,
     };
+    if let Some(notice) = move_notice
+        && end.as_ref().is_ok_and(|end| {
+            !end.is_replayed && end.position.is_some() && end.reply.status != Status::Cancelled
+        })
+    {
+        notice.confirm().await;
+    }
     inner.finish(
         record,
         end.unwrap_or_else(|error| {

@@ -115,7 +115,8 @@ struct Extent {
 }
 
 /// The location of a range of a file's bytes.
-enum Source {
+pub(crate) enum Source {
+    /// The bytes themselves.
     Here(Bytes),
     /// Offset and length in a pack.
     Packed(BlobId, usize, usize),
@@ -190,7 +191,7 @@ impl Entry {
     }
 
     /// Returns sources that cover exactly the range. Holes read as zeros.
-    fn sources(self, range: Range<u64>) -> impl Iterator<Item = Source> {
+    pub(crate) fn sources(self, range: Range<u64>) -> impl Iterator<Item = Source> {
         let packed = self.packed.into_iter();
         let packed = packed.map(|it| (it.start..it.end, Source::Packed(it.pack, it.offset, 0)));
         let chunks = self.pieces.into_iter().map(|(start, Base64(bytes))| {

@@ -44,6 +44,9 @@ pub struct RunFileRequest {
     pub conditions: Conditions,
     /// The files and directories to return in the reply.
     pub returned: Vec<FilePath>,
+    /// Lets a run that can make no host calls install packages. It is set only for a run on this node.
+    #[serde(skip)]
+    pub may_install: bool,
 }
 
 impl RunFileRequest {
@@ -144,6 +147,12 @@ impl Workspace {
             outage: OnceLock::new(),
             omitted: Mutex::default(),
         })
+    }
+
+    /// Whether the run is a request of the file API.
+    pub(crate) fn is_upload(&self) -> bool {
+        let mut requests = self.file_request.iter();
+        requests.any(|files| !files.uploaded.changes.is_empty())
     }
 
     /// Creates an empty workspace for another run on the same node.
@@ -264,6 +273,8 @@ impl Workspace {
         call_context: Option<&CallContext>,
     ) -> BlockingResult {
         let bytes_max = request_bytes_max(question.topic());
+        let may_install = self.file_request.iter().any(|files| files.may_install);
+        let is_replayed = call_context.is_none() && !may_install;
         let answered = match question.topic() {
             _ if question.request.len() > bytes_max => Err(Failure::new(
                 "EINVAL",
@@ -273,16 +284,12 @@ impl Workspace {
             Topic::StorePack => self.blocking(move |this| this.store_pack(&question)).await,
             Topic::Mount => self.in_mount(question, call_context).await,
             Topic::Package => {
-                let installed =
-                    self.packages
-                        .install(&question.request, self, call_context.is_none());
+                let installed = self.packages.install(&question.request, self, is_replayed);
                 installed.await.map(|reply| (reply, Bytes::new()))
             }
             Topic::Python => {
                 let source = self.all.0.python.get().map(Box::as_ref);
-                let reply = self
-                    .python(&question.request, source, call_context.is_none())
-                    .await;
+                let reply = self.python(&question.request, source, is_replayed).await;
                 reply.map(|reply| (reply, Bytes::new()))
             }
             Topic::Prepared => Ok((json!({}), self.packages.prepared(question.request, self))),

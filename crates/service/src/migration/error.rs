@@ -16,6 +16,17 @@ pub enum Error {
         "this node's own engine, to which sessions move, is forbidden, suspended or retired; allow and resume it"
     )]
     TargetClosed,
+    /// Sessions would move back and forth.
+    #[error(
+        "sessions are moving out of this node's own engine; use an upgraded node, or stop that with `--stop`"
+    )]
+    TargetMoving,
+    /// The sweep's share is not a percentage.
+    #[error("the sweep's share must be from 0 to 100 percent, not {percent}")]
+    SweepShare {
+        /// The requested share.
+        percent: u32,
+    },
     /// The source engine could not be found.
     #[error(transparent)]
     Engine(#[from] engines::Error),
@@ -64,11 +75,13 @@ pub enum Obstacle {
     )]
     Python,
     /// The session would not receive the final heap of its program.
-    #[error("it has an unfinished durable program; let that finish, or cancel it")]
+    #[error(
+        "it has an unfinished durable program, whose steps cannot be replayed; use `mcp-v8 admin engines move --carry-values`, which moves it once that has finished"
+    )]
     UnfinishedProgram,
     /// The history cannot be replayed.
     #[error(
-        "run {number} cannot be replayed, because {reason}; copy its files with `mcp-v8 session cp OLD: NEW:`, and delete it"
+        "run {number} cannot be replayed, because {reason}; `mcp-v8 admin engines move --carry-values` copies its values, and `mcp-v8 session cp OLD: NEW:` its files"
     )]
     NotReplayable {
         /// The run's number.
@@ -89,6 +102,9 @@ pub enum Obstacle {
         "the session changed during its migration; repeat the command, or suspend the engine first"
     )]
     Changed,
+    /// The replay took longer than a move may.
+    #[error("its replay takes too long")]
+    Slow,
     /// The states of the two replays could not be read.
     #[error(
         "the replays could not be compared: {0}; repeat the command, or use `mcp-v8 session migrate`"
@@ -100,6 +116,25 @@ pub enum Obstacle {
 }
 
 impl Obstacle {
+    /// Why a replay is not exact, without a remedy, and without anything from the session's heap.
+    pub(super) fn cause(&self) -> String {
+        match self {
+            Self::ResponseDiffers { number } => format!("run {number} has a different response"),
+            Self::StateDiffers { kind, .. } => format!("a {kind} differs between two replays"),
+            Self::MayDiffer { number, cause } => format!("run {number} {cause}"),
+            Self::Python => "Python cannot be replayed exactly".to_owned(),
+            Self::NotReplayable { number, reason } => {
+                format!("run {number} cannot be replayed, because {reason}")
+            }
+            Self::Slow => self.to_string(),
+            Self::UnfinishedProgram
+            | Self::Workspace { .. }
+            | Self::Changed
+            | Self::NotCompared(_)
+            | Self::Failed(_) => "its replay could not be checked".to_owned(),
+        }
+    }
+
     /// The reason to store with the session. It is short, and names nothing from the session's heap. `None` if the
     /// cluster state already shows the obstacle.
     pub(super) fn summary(&self) -> Option<String> {
@@ -108,7 +143,7 @@ impl Obstacle {
             Self::StateDiffers { kind, .. } => format!(
                 "a {kind} differs between two replays; `mcp-v8 session migrate` accepts a new value"
             ),
-            Self::Changed | Self::NotCompared(_) | Self::Failed(_) => {
+            Self::Changed | Self::Slow | Self::NotCompared(_) | Self::Failed(_) => {
                 "its migration failed; repeat `mcp-v8 admin engines migrate`".to_owned()
             }
             Self::Python

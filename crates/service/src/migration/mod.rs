@@ -5,12 +5,17 @@
 //! names the session so that an erasure finds it.
 //!
 //! * `replay`: checks and replays a history.
+//! * `policy`: starts and stops the moves of an engine's sessions while the cluster serves.
+//! * `mover`: moves one session under that policy, by a replay or with copies of its values; `sweep`: finds idle ones.
 //! * `response`, `wording`: compare a replay with the original, also for `mcp-v8 session migrate`.
 //! * `usage`: reports what remains in an engine.
 
 mod error;
+mod mover;
+mod policy;
 mod replay;
 mod response;
+mod sweep;
 mod usage;
 mod wording;
 
@@ -35,6 +40,7 @@ pub use self::error::{Error, Obstacle};
 use self::replay::Replayer;
 pub use self::replay::volatile_expression;
 pub use self::response::RunResponse;
+pub use self::sweep::EngineSweeper;
 
 /// Maximum number of rounds in which a replay catches up with runs that arrived meanwhile.
 const ROUNDS_MAX: usize = 16;
@@ -130,6 +136,19 @@ impl Migrator {
             );
         }
         Ok(sessions)
+    }
+
+    async fn has_unfinished_program(
+        &self,
+        session: &SessionRecord,
+    ) -> Result<bool, sessions::Error> {
+        let found = self
+            .sessions_with_programs(&hex::encode(&session.engine_id))
+            .await;
+        let found = found.map_err(|error| sessions::Error::Unavailable {
+            reason: error.to_string().into(),
+        })?;
+        Ok(found.contains(&session.id))
     }
 
     /// Returns the source engine's id, after checking that sessions can move from it to this node's engine.
@@ -238,7 +257,7 @@ impl Migrator {
                 }
             }
             match sessions
-                .switch_engine(caller, record, self.engines.own().id(), heap)
+                .switch_engine(caller, record, self.engines.own().id(), heap, String::new())
                 .await
             {
                 Ok(()) => return Ok(Progress::Migrated(heap)),

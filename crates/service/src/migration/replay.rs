@@ -51,6 +51,21 @@ pub fn volatile_expression(code: &str) -> Option<&'static str> {
         .find(|expression| code.contains(expression))
 }
 
+/// Deletes those of `heaps`, which are ordered oldest first, that nothing refers to.
+pub(super) async fn discard_unused(cluster: &Cluster, caller: &Caller, heaps: &[HeapId]) {
+    for batch in heaps.rchunks(PURGED_MAX) {
+        // The state machine skips the heaps that are referenced.
+        let heaps = batch.iter().rev().map(|heap| heap.0.to_vec()).collect();
+        let command = Kind::PurgeHeaps(PurgeHeaps {
+            heaps,
+            reflog: Vec::new(),
+        });
+        if let Err(error) = Proposal::by(cluster, command, caller).send().await {
+            return tracing::debug!(%error, "leaving a migration's unused heaps to garbage collection");
+        }
+    }
+}
+
 /// Two replays of a history, which can be extended when the history grows.
 pub(super) struct Replayer<'a> {
     executions: &'a Executions,
@@ -64,6 +79,8 @@ pub(super) struct Replayer<'a> {
     committed: Vec<HeapId>,
     /// The first run that may depend on a clock or random numbers, with the evidence.
     volatile_run: Option<(u64, String)>,
+    /// Whether to give up at that run, instead of finding out what else differs.
+    pub stops_early: bool,
 }
 
 impl<'a> Replayer<'a> {
@@ -76,6 +93,7 @@ impl<'a> Replayer<'a> {
             copies: [None; 2],
             committed: Vec::new(),
             volatile_run: None,
+            stops_early: false,
         }
     }
 
@@ -100,6 +118,17 @@ impl<'a> Replayer<'a> {
                 });
             }
             has_python |= language_of(&commit.language) == Some(Language::Python);
+            if self.stops_early {
+                if has_python {
+                    break;
+                }
+                if let Some(expression) = volatile_expression(&sessions.run_of(heap).await?.0) {
+                    return Err(Obstacle::MayDiffer {
+                        number: commit.number,
+                        cause: format!("uses `{expression}`"),
+                    });
+                }
+            }
             runs.push(heap);
             next = HeapId::parent_of(&commit)?;
         }
@@ -122,6 +151,11 @@ impl<'a> Replayer<'a> {
         for copy in &mut copies {
             for original in runs {
                 *copy = Some(Box::pin(self.replay_run(id, *original, *copy)).await?);
+                if self.stops_early
+                    && let Some((number, cause)) = self.volatile_run.clone()
+                {
+                    return Err(Obstacle::MayDiffer { number, cause });
+                }
             }
         }
         self.copies = copies;
@@ -168,17 +202,7 @@ impl<'a> Replayer<'a> {
 
     /// Deletes the replayed heaps that the session does not use, which would count against its owner's quota for days.
     pub async fn discard_unused(&self, cluster: &Cluster) {
-        for batch in self.committed.rchunks(PURGED_MAX) {
-            // The state machine skips the heaps that are referenced.
-            let heaps = batch.iter().rev().map(|heap| heap.0.to_vec()).collect();
-            let command = Kind::PurgeHeaps(PurgeHeaps {
-                heaps,
-                reflog: Vec::new(),
-            });
-            if let Err(error) = Proposal::by(cluster, command, self.caller).send().await {
-                return tracing::debug!(%error, "leaving a migration's unused heaps to garbage collection");
-            }
-        }
+        discard_unused(cluster, self.caller, &self.committed).await;
     }
 
     /// Replays the run that produced `original` on top of `parent`.

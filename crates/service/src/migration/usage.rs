@@ -5,7 +5,8 @@ use std::collections::HashSet;
 use base::erased::boxed;
 use base::names::Name;
 use cluster::proto::{
-    EngineDependent, EngineDependents, EngineUsageReply, SessionRecord, TaskRecord, TaskState,
+    DeferralKind, EngineDependent, EngineDependents, EngineMoveProgress, EngineUsageReply,
+    MovePolicy, SessionRecord, TaskRecord, TaskState,
 };
 use cluster::state::{PAGE_ROWS_MAX, StateReader};
 use common::caller::Owner;
@@ -26,8 +27,11 @@ impl Migrator {
     /// Fails if the engine is unknown, or if the cluster state cannot be read.
     #[boxed]
     pub async fn usage(&self, engine: &str) -> Result<EngineUsageReply, Error> {
+        let engine = self.engines.find(engine).await?;
+        let policy = engine.active_move_policy();
         let mut scanner = UsageScanner {
-            engine: self.engines.find(engine).await?.id,
+            engine: engine.id,
+            policy,
             state: self.cluster.state(),
             sessions_with_programs: HashSet::new(),
         };
@@ -37,6 +41,11 @@ impl Migrator {
             tags: Some(scanner.tags().await?),
             templates: Some(scanner.templates()),
             tasks: Some(tasks),
+            moving: policy.map(|policy| EngineMoveProgress {
+                carry_values: policy.carries_values,
+                sweep_percent: policy.sweep_percent,
+                initial_sessions: policy.initial_sessions,
+            }),
         })
     }
 }
@@ -44,6 +53,7 @@ impl Migrator {
 struct UsageScanner<'a> {
     state: &'a StateReader,
     engine: Vec<u8>,
+    policy: Option<MovePolicy>,
     /// Filled by [`Self::tasks`].
     sessions_with_programs: HashSet<Vec<u8>>,
 }
@@ -96,10 +106,13 @@ impl UsageScanner<'_> {
         if !session.agent.is_empty() {
             let agent = session.agent;
             Obstacle::Workspace { agent }.to_string()
+        } else if let Some(policy) = &self.policy {
+            let has_program = self.sessions_with_programs.contains(&session.id);
+            policy_reason(policy, session, has_program)
         } else if self.sessions_with_programs.contains(&session.id) {
             Obstacle::UnfinishedProgram.to_string()
         } else if session.migration_obstacle.is_empty() {
-            "it has not been migrated; run `mcp-v8 admin engines migrate` once all nodes are upgraded"
+            "it has not been migrated; run `mcp-v8 admin engines move` once all nodes are upgraded"
                 .to_owned()
         } else {
             session.migration_obstacle
@@ -144,6 +157,25 @@ impl UsageScanner<'_> {
         }
         found
     }
+}
+
+/// Why a session has not moved under its engine's policy.
+fn policy_reason(policy: &MovePolicy, session: SessionRecord, has_program: bool) -> String {
+    match session.deferral_under(policy) {
+        Some(DeferralKind::Undone) => {
+            "a reset has returned it to this engine; repeat `mcp-v8 admin engines move` to move it again"
+        }
+        _ if has_program && policy.carries_values => {
+            "it has an unfinished durable program, and moves once that has finished"
+        }
+        _ if has_program => return Obstacle::UnfinishedProgram.to_string(),
+        Some(_) => return session.migration_obstacle,
+        None if policy.sweep_percent == 0 => {
+            "it moves at its next run; repeat `mcp-v8 admin engines move` with a --sweep-percent to move it sooner"
+        }
+        None => "it moves at its next run, or when the sweep reaches it",
+    }
+    .to_owned()
 }
 
 /// Why a task needs its engine, or `None` if the task has finished.

@@ -1,6 +1,8 @@
 //! Read-only inspection of a heap: runs code in the heap and discards the changes.
 
-use base::erased::TrackerExt as _;
+use std::sync::Arc;
+
+use base::erased::{TrackerExt as _, boxed};
 use base::names::Name;
 use common::caller::{Caller, Owner};
 use stored_data::internal_error::RecordKey;
@@ -10,10 +12,15 @@ use super::Point;
 use super::inspector::Inspector;
 use crate::{Error, HeapId, Inner, Sessions};
 use supervisor::session::SessionError;
-use supervisor::{EngineId, Language, Outcome, RunAction, RunLimits, RunRequest};
+use supervisor::{EngineId, Language, Outcome, RunAction, RunHost, RunLimits, RunRequest};
 
 /// Maximum number of concurrent inspections. Each needs a process in addition to those of admitted runs.
 pub(crate) const INSPECTIONS_MAX: usize = 2;
+
+/// Maximum number of concurrent extractions. Each keeps a CPU busy.
+pub(crate) fn extractions_max() -> usize {
+    std::thread::available_parallelism().map_or(INSPECTIONS_MAX, |cpus| cpus.get().max(2))
+}
 
 /// A built-in script that inspects a session.
 pub struct HeapInspection {
@@ -104,6 +111,26 @@ impl Sessions {
     ) -> Result<Done, Error> {
         self.inspect_borrowing(owner, None, engine, heap, inspection, files)
             .await
+    }
+
+    /// Runs a request that reads a heap's values for a move, in a fork that is discarded. `files` answers its blocking
+    /// calls, and it can make no host call.
+    #[boxed]
+    pub async fn extract(
+        &self,
+        owner: &Owner,
+        heap: HeapId,
+        request: RunRequest,
+        files: Arc<dyn RunHost + Send>,
+    ) -> Result<Outcome, Error> {
+        self.inner.quotas.meter(owner).check_cpu_quota()?;
+        let mut inspector = self.inner.inspector(&self.inner.extractions, owner).await?;
+        inspector.files = Some(files);
+        let (_, outcome) = self
+            .inner
+            .run_in(&inspector, None, Some(heap), request)
+            .await?;
+        Ok(outcome)
     }
 
     /// Like [`Self::inspect_at`], but saves a restore if the session `lender` has an idle process of that heap on this

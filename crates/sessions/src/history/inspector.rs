@@ -6,10 +6,12 @@ use std::time::Duration;
 use cluster::node::Cluster;
 use common::caller::Owner;
 use common::fair_semaphore::{FairPermit, FairSemaphore};
+use futures::future::BoxFuture;
 use stored_data::engines::EngineGate;
 use stored_data::quotas::{MeteredRun, Quotas};
 use supervisor::session::{Session, SessionError};
-use supervisor::{ConsoleLine, Outcome, RunHost, RunRequest, SchedulingClass};
+use supervisor::{BlockingResult, ConsoleLine, Outcome, RunHost, RunRequest, SchedulingClass};
+use worker_protocol::BlockingCall;
 
 use crate::{Error, Inner};
 
@@ -22,6 +24,8 @@ pub(super) struct Inspector {
     pub owner: Owner,
     quotas: Quotas,
     cluster: Cluster,
+    /// Answers the worker's blocking calls. Without it, they all fail.
+    pub files: Option<Arc<dyn RunHost + Send>>,
     _permit: Arc<FairPermit>,
 }
 
@@ -40,6 +44,7 @@ impl Inner {
             owner: owner.clone(),
             quotas: self.quotas.clone(),
             cluster: self.cluster.clone(),
+            files: None,
             _permit: Arc::new(permit),
         })
     }
@@ -53,7 +58,10 @@ impl Inspector {
         session: &mut Session,
         request: RunRequest,
     ) -> Result<Result<Outcome, SessionError>, Error> {
-        let host = MeteringHost(self.quotas.meter(&self.owner));
+        let host = MeteringHost {
+            meter: self.quotas.meter(&self.owner),
+            files: self.files.clone(),
+        };
         let engine = session.engine().id();
         let finished = tokio::select! {
             biased;
@@ -68,11 +76,14 @@ impl Inspector {
 }
 
 /// Charges CPU time as it is used, so that a caller who disconnects is charged too.
-struct MeteringHost(MeteredRun);
+struct MeteringHost {
+    meter: MeteredRun,
+    files: Option<Arc<dyn RunHost + Send>>,
+}
 
 impl RunHost for MeteringHost {
     fn report_cpu_time(&self, cpu: Duration) -> SchedulingClass {
-        self.0.report_cpu_time(cpu);
+        self.meter.report_cpu_time(cpu);
         SchedulingClass::Even
     }
 
@@ -80,5 +91,12 @@ impl RunHost for MeteringHost {
 
     fn called_out(&self) -> bool {
         false
+    }
+
+    fn answer(&self, call: BlockingCall) -> BoxFuture<'_, BlockingResult> {
+        match &self.files {
+            Some(files) => files.answer(call),
+            None => Box::pin(std::future::ready(BlockingResult::unavailable())),
+        }
     }
 }

@@ -57,18 +57,21 @@ impl Sessions {
             if_heap: if_heap.map(|heap| heap.0.to_vec()),
             engine_id,
             keeps_left: self.supports_reflog(),
+            notice: String::new(),
         });
         let index = self.write(caller, reset, &name, heap, deadline).await?;
         self.info_after_write(&name, Some(index), deadline).await
     }
 
     /// Moves a session to `heap` of `engine`, or to its base image, unless the head has changed since `record` was read.
+    /// `notice` is a warning for its next run, or empty.
     pub async fn switch_engine(
         &self,
         caller: &Caller,
         record: SessionRecord,
         engine: EngineId,
         heap: Option<HeapId>,
+        notice: String,
     ) -> Result<(), Error> {
         self.require_allowed_engine(&engine.0).await?;
         let name = Name::from_stored(&record.name);
@@ -78,6 +81,7 @@ impl Sessions {
             if_heap: Some(record.heap_id),
             engine_id: engine.0.to_vec(),
             keeps_left: self.supports_reflog(),
+            notice,
         });
         self.write(caller, command, &name, heap, caller.deadline())
             .await

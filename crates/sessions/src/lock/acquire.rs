@@ -103,6 +103,7 @@ impl Sessions {
                 name: name.plain().to_owned(),
                 slot: self.inner.warm.enter(id, &owner, false)?,
                 allowlists: allowlists_of(&record),
+                concerns_move: false,
             },
         }))
     }
@@ -157,6 +158,7 @@ impl Sessions {
                         task.is_some(),
                     )?,
                     allowlists: allowlists_of(&record),
+                    concerns_move: self.concerns_move(&record),
                 }
             }
         };

@@ -3,6 +3,7 @@
 
 mod acquire;
 mod departure;
+mod engine_move;
 mod waiting_tasks;
 
 use std::pin::pin;
@@ -19,6 +20,7 @@ use supervisor::{EngineId, FinishedRun, Outcome, RunHost, RunRequest};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
+pub use self::engine_move::{MoveNotice, MoveTrigger};
 use super::ownership::head_check::Start;
 use super::warm::{SlotLock, SlotState, WarmProcess};
 use super::{
@@ -63,6 +65,8 @@ enum Kind {
         name: String,
         slot: SlotLock,
         allowlists: Allowlists,
+        /// Whether the session was due to leave its engine, or had a notice of that, when the run was queued.
+        concerns_move: bool,
     },
     Heap(HeapId),
     /// State that is private to one durable program, or to the setup of a template.

@@ -1,10 +1,10 @@
-//! Suspends and resumes engines. [`super::EngineGate`] enforces a suspension on each node.
+//! Suspends and resumes engines, and sets their move policies. [`super::EngineGate`] enforces a suspension on each node.
 
 use std::time::Instant;
 
 use base::erased::boxed;
 use cluster::proto::command::Kind;
-use cluster::proto::{EngineRecord, EngineState, SetEngineState};
+use cluster::proto::{EngineRecord, EngineState, MovePolicy, SetEngineState, SetMovePolicy};
 use common::util::hex;
 
 use super::{Engines, Error, WRITE_TIMEOUT};
@@ -46,6 +46,29 @@ impl Engines {
     pub async fn end_suspension(&self, prefix: &str) -> Result<SuspensionChange, Error> {
         let record = self.find(prefix).await?;
         self.set_suspended(record, false).await
+    }
+
+    /// Sets the policy by which an engine's sessions move, and returns the log index of the change.
+    ///
+    /// # Errors
+    /// Fails if the engine is retired, if a member is too old to follow a policy, or if the write fails.
+    #[boxed]
+    pub async fn set_move_policy(
+        &self,
+        record: EngineRecord,
+        policy: Option<MovePolicy>,
+    ) -> Result<u64, Error> {
+        if record.state() == EngineState::Retired {
+            return Err(Error::Retired);
+        }
+        let command = Kind::SetMovePolicy(SetMovePolicy {
+            engine_id: record.id,
+            policy,
+        });
+        let proposal = Proposal::internal(&self.0.cluster, command, Instant::now() + WRITE_TIMEOUT);
+        let verdict = proposal.applied_locally().send().await?;
+        verdict.result.map_err(|refused| Error::refused(&refused))?;
+        Ok(verdict.index)
     }
 
     async fn set_suspended(

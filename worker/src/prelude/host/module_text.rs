@@ -1,14 +1,14 @@
 //! Host functions that compile CommonJS and TypeScript modules, and map errors to their source positions.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use v8::script_compiler::{NoCacheReason, compile_function};
 
 use super::prepared::{self, CompiledSource};
-use crate::source::commonjs_exports;
 use crate::source::deep_source::with_overflow_guard;
 use crate::source::typescript::{self, JsxSettings, Stripped};
+use crate::source::{commonjs_exports, function_scopes};
 
 thread_local! {
     /// The stripped code and position map of each TypeScript file, by path.
@@ -23,6 +23,7 @@ pub fn install<'s>(scope: &mut v8::PinScope<'s, '_>, host: v8::Local<'s, v8::Obj
     define!(scope, host, {
         "compileCommonJs" => compile_common_js,
         "commonJsExports" => common_js_exports,
+        "functionScopes" => function_scopes,
         "stripTypes" => strip_types,
         "mapSourcePositions" => map_source_positions,
     });
@@ -59,12 +60,41 @@ pub fn common_js_exports(
 ) {
     let text = arguments.get(0).to_rust_string_lossy(scope);
     let found = with_overflow_guard(|| commonjs_exports::read(&text));
-    let lists = [found.names, found.from].map(|texts| {
+    result.set(string_lists(scope, &[found.names, found.from]));
+}
+
+/// `functionScopes(source, ...texts)`: for each text, returns `[globals, captured, traits]` as in
+/// [`function_scopes::Dependencies`], or `undefined` if `source` defines nothing with that text.
+pub fn function_scopes(
+    scope: &mut v8::PinScope<'_, '_>,
+    arguments: v8::FunctionCallbackArguments<'_>,
+    mut result: v8::ReturnValue<'_, v8::Value>,
+) {
+    let source = arguments.get(0).to_rust_string_lossy(scope);
+    let texts: Vec<_> = (1..arguments.length())
+        .map(|index| arguments.get(index).to_rust_string_lossy(scope))
+        .collect();
+    let found: Vec<_> = with_overflow_guard(|| function_scopes::read(&source, &texts))
+        .into_iter()
+        .map(|found| match found {
+            Some(found) => string_lists(scope, &[found.globals, found.captured, found.traits]),
+            None => v8::undefined(scope).into(),
+        })
+        .collect();
+    result.set(v8::Array::new_with_elements(scope, &found).into());
+}
+
+fn string_lists<'s>(
+    scope: &v8::PinScope<'s, '_>,
+    lists: &[BTreeSet<String>],
+) -> v8::Local<'s, v8::Value> {
+    let to_array = |texts: &BTreeSet<String>| {
         let texts = texts.iter().filter_map(|text| v8::String::new(scope, text));
         let texts: Vec<v8::Local<'_, v8::Value>> = texts.map(Into::into).collect();
         v8::Array::new_with_elements(scope, &texts).into()
-    });
-    result.set(v8::Array::new_with_elements(scope, &lists).into());
+    };
+    let arrays: Vec<_> = lists.iter().map(to_array).collect();
+    v8::Array::new_with_elements(scope, &arrays).into()
 }
 
 /// `stripTypes(path, text, jsx)`: converts TypeScript to JavaScript, or throws a `SyntaxError`. `jsx` is an object with

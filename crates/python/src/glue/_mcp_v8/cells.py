@@ -17,6 +17,8 @@ _original_getfile = inspect.getfile
 _original_updatecache = linecache.updatecache
 
 sources: dict[str, list[str]] = {}
+# Why each variable was not carried to this engine. crates/runs/src/carry/python/ writes this and `sources`.
+absent_variables: dict[str, str] = {}
 # The next cell replaces one whose code cannot outlive its run, so that small runs do not make a session grow.
 next_name = f"{PREFIX}1>"
 

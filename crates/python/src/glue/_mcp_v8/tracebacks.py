@@ -41,6 +41,8 @@ def describe(error: BaseException, cell: str, *, is_compiled: bool) -> dict[str,
             hint = "Delete large variables, process the data in parts, or raise `memory_mb`, whose maximum is --memory-mb-max."
         if isinstance(error, NameError) and error.name == "__file__":
             hint = "Submitted code runs like a notebook cell. Use paths relative to /workspace, the working directory."
+        if isinstance(error, NameError) and error.name in cells.absent_variables:
+            hint = cells.absent_variables[error.name]
         frame = next((frame for frame in reversed(summary.stack) if frame.filename == cell), None)
         if frame and frame.lineno and frame.lineno <= len(lines):
             line = lines[frame.lineno - 1].encode()

@@ -112,3 +112,4 @@ module.exports = (name, range, parent, isRequired) => {
   // Packages try names to see what is there, which must not install anything.
   return shared.get(name) ?? [...installed.keys()].find((id) => nameOf(id) === name);
 };
+module.exports.shared = shared;

@@ -1,0 +1,124 @@
+// Defines a function or class again from its text, if that has the same meaning at the top level of the new heap.
+
+/**
+ * @typedef {object} Definition
+ * @property {string} source
+ * @property {boolean} isClass
+ * @property {boolean} [isStrict] Known only for a plain function.
+ * @property {boolean} isNamedByKey Whether it has the name of the variable or property that holds it.
+ * @property {boolean} [isKnownTopLevel]
+ */
+
+/** @typedef {{ globals: Set<string>, captured: Set<string>, traits: Set<string> }} Dependencies */
+
+/** No enclosing scope would plausibly declare these. */
+const STANDARD_NAME = /^([A-Z]\w*|undefined|console|globalThis|isNaN|isFinite|parseInt|parseFloat|(en|de)codeURI(Component)?)$/;
+
+/** The definition cannot be repeated. The message is a noun phrase. */
+export class Undefinable extends Error {}
+
+/** Stands for any variable while a class is defined, so that its static initializers affect nothing. @returns {any} */
+function inertValue() {
+  // An arrow function could not be extended.
+  function target() {}
+  /** @type {any} */
+  const inert = new Proxy(target, {
+    get: (_target, key) => (key === Symbol.toPrimitive ? () => 0 : key === Symbol.iterator ? () => [].values() : inert),
+    set: () => true,
+    apply: () => inert,
+    construct: () => inert,
+  });
+  return inert;
+}
+
+export class Definer {
+  /** The functions whose scope the history does not show. @type {Set<Function>} */
+  assumed = new Set();
+  /** @type {Map<string, Dependencies>} */
+  #inHistory = new Map();
+  #sources;
+  #variables;
+  #evaluateAsSubmitted;
+  #scopesOf = require("node:module")._functionScopes;
+
+  /**
+   * @param {string[]} sources The texts of all functions.
+   * @param {string[]} history
+   * @param {Map<string, unknown>} variables The session's names, with the values of those that are not objects.
+   * @param {(code: string) => any} evaluateAsSubmitted Only submitted code sees a declaration such as `const URL`.
+   */
+  constructor(sources, history, variables, evaluateAsSubmitted) {
+    this.#evaluateAsSubmitted = evaluateAsSubmitted;
+    this.#sources = sources;
+    this.#variables = variables;
+    for (const code of history) {
+      const texts = sources.filter((source) => code.includes(source));
+      for (const [index, lists] of this.#scopesOf(code, ...texts).entries()) {
+        if (lists) this.#inHistory.set(texts[index], merged(lists, this.#inHistory.get(texts[index])));
+      }
+    }
+  }
+
+  /** @param {Definition} definition @returns {Function} */
+  define(definition) {
+    const { source, isClass } = definition;
+    const [asExpression] = this.#scopesOf(`(${source}\n)`, source);
+    const lists = asExpression ?? this.#scopesOf(`({${source}\n})`, source)[0];
+    if (!lists) throw new Undefinable("a function that cannot stand alone");
+    const { globals, captured, traits } = merged(lists, this.#inHistory.get(source));
+    if (captured.size > 0) throw new Undefinable(`a closure over \`${[...captured][0]}\``);
+    if (traits.has("static-private")) throw new Undefinable("a class with private static fields");
+    const isAssumed = !this.#inHistory.has(source) && !definition.isKnownTopLevel && this.#assumeTopLevel(definition, globals);
+
+    const directive = !isClass && (definition.isStrict ?? traits.has("strict")) ? '"use strict";' : "";
+    const value = this.#evaluate(asExpression ? `${directive}(${source}\n)` : `${directive}({${source}\n})`, globals);
+    const descriptor = asExpression ? { value } : Object.getOwnPropertyDescriptor(value, Reflect.ownKeys(value)[0]);
+    const defined = descriptor?.value ?? descriptor?.get ?? descriptor?.set;
+    if (isAssumed) this.assumed.add(defined);
+    return defined;
+  }
+
+  /**
+   * V8 does not reveal a function's scope, and the run that defined this one is trimmed or was TypeScript. Throws on any
+   * sign of a closure. Returns whether a doubt remains.
+   * @param {Definition} definition
+   * @param {Set<string>} names
+   */
+  #assumeTopLevel({ source, isClass, isNamedByKey }, names) {
+    const doubtful = [...names].filter((name) => this.#variables.has(name) || !STANDARD_NAME.test(name) || !(name in globalThis));
+    const unknown = doubtful.find((name) => !this.#variables.has(name) && !(name in globalThis));
+    const isNested = this.#sources.some((other) => other !== source && other.includes(source));
+    const own = doubtful.find((name) => this.#variables.has(name));
+    const captured = unknown ?? (isNested ? doubtful[0] : undefined) ?? (isNamedByKey ? undefined : own);
+    if (captured !== undefined) throw new Undefinable(`a function that may be a closure over \`${captured}\``);
+    if (isClass && !isNamedByKey) throw new Undefinable("a class that no variable or module provides");
+    return doubtful.length > 0;
+  }
+
+  /** The static fields get their values afterwards, and so does the parent class. @param {string} code @param {Set<string>} names */
+  #evaluate(code, names) {
+    const own = [...names].filter((name) => this.#variables.has(name));
+    const saved = own.map((name) => Object.getOwnPropertyDescriptor(globalThis, name));
+    for (const name of own) {
+      Reflect.defineProperty(globalThis, name, { value: this.#variables.get(name) ?? inertValue(), writable: true, configurable: true });
+    }
+    try {
+      return this.#evaluateAsSubmitted(code);
+    } catch {
+      throw new Undefinable("a class whose definition fails when it is repeated");
+    } finally {
+      for (const [index, name] of own.entries()) {
+        const descriptor = saved[index];
+        if (descriptor) Reflect.defineProperty(globalThis, name, descriptor);
+        else Reflect.deleteProperty(globalThis, name);
+      }
+    }
+  }
+}
+
+/** @param {string[][]} lists @param {Dependencies} [other] @returns {Dependencies} */
+const merged = ([globals, captured, traits], other) => ({
+  globals: new Set([...globals, ...(other?.globals ?? [])]),
+  captured: new Set([...captured, ...(other?.captured ?? [])]),
+  traits: new Set([...traits, ...(other?.traits ?? [])]),
+});

@@ -1,0 +1,155 @@
+// Runs in a discarded fork of the old heap, in a context of its own, and writes the session's JavaScript values to files.
+
+/** @import { Manifest, Variable } from "./common.js" */
+
+import { MOVE_RECORD, VALUES_DIRECTORY, isObject, ownValue, sourceOf } from "./common.js";
+import { Encoder } from "./encoder.js";
+import { readLeftovers, readPackages } from "./leftovers.js";
+import { OriginIndex } from "./origins.js";
+
+/**
+ * The session's context.
+ * @typedef {object} Realm
+ * @property {any} global
+ * @property {(expression: string) => any} run Only submitted code, which this is part of, sees a declaration such as `const URL`.
+ * @property {(specifier: string, options?: object) => Promise<any>} load
+ * @property {any} require
+ * @property {any} fs
+ * @property {any} types
+ * @property {Uint8ArrayConstructor} ByteArray
+ * @property {WeakSet<Function>} [topLevelFunctions] The functions that an earlier move has defined.
+ */
+
+/**
+ * @typedef {object} Binding
+ * @property {string} name
+ * @property {Variable["binding"]} binding
+ * @property {PropertyDescriptor} descriptor
+ * @property {string[]} [holder]
+ */
+
+const IDENTIFIER = /^[$_\p{ID_Start}][$\p{ID_Continue}]*$/u;
+
+/** Whether a `let`, `const` or `class` declaration has the name. @param {Realm} realm @param {string} name */
+function isLexical({ global, run }, name) {
+  if (!IDENTIFIER.test(name)) return false;
+  const descriptor = Object.getOwnPropertyDescriptor(global, name);
+  if (descriptor === undefined) return true;
+  const marker = {};
+  // A property that cannot change is a `var`, or was defined like one.
+  if (!Reflect.defineProperty(global, name, { value: marker })) return false;
+  try {
+    return run(`(() => { let ${name}; })`) && run(name) !== marker;
+  } catch (error) {
+    // A reserved word cannot be declared, and an uninitialized declaration cannot be read.
+    return /** @type {Error} */ (error).name === "ReferenceError";
+  } finally {
+    Object.defineProperty(global, name, descriptor);
+  }
+}
+
+/** @param {Realm} realm @param {string} name @returns {Binding[]} */
+function readLexical({ run }, name) {
+  /** @type {PropertyDescriptor} */
+  const descriptor = { writable: true, enumerable: true, configurable: true };
+  try {
+    descriptor.value = run(name);
+  } catch {
+    // Its initializer has thrown.
+    return [];
+  }
+  try {
+    run(`${name} = ${name}`);
+    return [{ name, binding: "let", descriptor }];
+  } catch {
+    return [{ name, binding: "const", descriptor }];
+  }
+}
+
+/** @param {Realm} realm @param {string} name @returns {Binding[]} */
+function readProperty({ global }, name) {
+  const descriptor = Object.getOwnPropertyDescriptor(global, name);
+  const isVar = descriptor?.writable && descriptor.enumerable && !descriptor.configurable && IDENTIFIER.test(name);
+  return descriptor ? [{ name, binding: isVar ? "var" : "property", descriptor }] : [];
+}
+
+/**
+ * Finds the functions that the session has put on the language's built-ins, such as `BigInt.prototype.toJSON`.
+ * @param {Realm} realm
+ * @param {string[]} history
+ * @returns {Binding[]}
+ */
+function readPatches({ global }, history) {
+  /** @type {Binding[]} */
+  const patches = [];
+  for (const name of Object.getOwnPropertyNames(globalThis).filter((name) => /^[A-Z]/.test(name))) {
+    for (const holder of [[name], [name, "prototype"]]) {
+      const [theirs, pristine] = [global, globalThis].map((root) => holder.reduce((value, key) => isObject(value) && ownValue(value, key), root));
+      for (const key of isObject(theirs) && isObject(pristine) ? Object.getOwnPropertyNames(theirs) : []) {
+        const descriptor = /** @type {PropertyDescriptor} */ (Object.getOwnPropertyDescriptor(theirs, key));
+        const definition = descriptor.value ?? descriptor.get;
+        const text = typeof definition === "function" ? sourceOf(definition) : "[native code]";
+        if (!text.includes("[native code]") && (!Object.hasOwn(pristine, key) || history.some((code) => code.includes(text)))) {
+          patches.push({ name: key, binding: "property", descriptor, holder });
+        }
+      }
+    }
+  }
+  return patches;
+}
+
+/**
+ * @param {{ load: Realm["load"], run: Realm["run"], createRequire: (path: string) => any }} session
+ * @param {{ names: string[], history: string[], isHistoryComplete: boolean }} request
+ */
+export async function extract({ load, run, createRequire }, { names, history, isHistoryComplete }) {
+  const require = createRequire("/workspace/[move].js");
+  const global = run("this");
+  const record = ownValue(Object.getPrototypeOf(global), MOVE_RECORD);
+  const fs = require("node:fs");
+  const ByteArray = Object.getPrototypeOf(require("node:buffer").Buffer.prototype).constructor;
+  /** @type {Realm} */
+  const realm = { global, run, load, require, fs, types: require("node:util").types, ByteArray, topLevelFunctions: record?.functions };
+  /** @type {[string, string][]} */
+  const earlierAbsences = record ? [...record.absences] : [];
+
+  const present = names.filter((name) => !record?.isTombstone(Object.getOwnPropertyDescriptor(global, name)));
+  const lexicalNames = new Set(present.filter((name) => isLexical(realm, name)));
+  const bindings = present.flatMap((name) => (lexicalNames.has(name) ? readLexical : readProperty)(realm, name));
+  const patches = readPatches(realm, history);
+  const values = bindings.map(({ descriptor }) => descriptor.value);
+  const leftovers = readLeftovers(realm);
+  const packages = readPackages(realm);
+
+  const origins = new OriginIndex(realm, patches.map(({ descriptor }) => descriptor.value ?? descriptor.get));
+  origins.addGlobals(new Set(names.filter((name) => !lexicalNames.has(name))));
+  await origins.addModule("require", "node:sqlite");
+  await origins.addImportsOf(history);
+  if (!isHistoryComplete || record) await origins.addLikelyModules(packages.asked.map(([key]) => key), values);
+
+  fs.mkdirSync(VALUES_DIRECTORY, { recursive: true });
+  const encoder = new Encoder(realm, origins, new Set(values));
+  // A method or a URL's parameters can only be recreated through a holder that was found first.
+  const isHolder = (/** @type {unknown} */ value) =>
+    typeof value === "function" ? /^class\b/.test(sourceOf(value)) : isObject(value) && !realm.types.isProxy(value) && "searchParams" in value;
+  for (const value of values.filter(isHolder)) encoder.encode(value);
+  const variables = [...bindings, ...patches].map(({ name, binding, descriptor, holder }) => ({
+    name, binding, holder, property: encoder.encodeProperty(name, descriptor),
+  }));
+  encoder.writeNodes();
+
+  const sources = [...encoder.sources];
+  /** @type {Manifest} */
+  const manifest = {
+    chunkCount: encoder.chunkCount,
+    variables,
+    hiddenProperties: [...lexicalNames].filter((name) => Object.hasOwn(global, name)),
+    earlierAbsences: earlierAbsences.filter(([name]) => !present.includes(name)),
+    history: history.filter((code) => sources.some((source) => code.includes(source))),
+    leftovers,
+    packages,
+  };
+  fs.writeFileSync(`${VALUES_DIRECTORY}/manifest`, JSON.stringify(manifest));
+  // The worker would serialize an object with the session's `toJSON`.
+  return JSON.stringify({ packs: packages.entries.flatMap(({ packs }) => packs.map((/** @type {[string]} */ [id]) => id)) });
+}

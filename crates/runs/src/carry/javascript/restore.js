@@ -1,0 +1,155 @@
+// Runs in the new heap. It rebuilds the values, and returns the code of the run that declares them and cleans up.
+
+/** @import { Manifest, Variable } from "./common.js" */
+
+import { MOVE_DIRECTORY, MOVE_RECORD, VALUES_DIRECTORY, ownValue, walk } from "./common.js";
+import { Decoder, positionsOfProperty } from "./decoder.js";
+
+/** The global through which the last run gets the values. The session's declarations cannot shadow it. */
+const HANDOVER = "move\u00b7values";
+const NAMED_FUNCTIONS_MAX = 10;
+
+const fs = require("node:fs");
+
+/** @param {{ entries: any[], asked: [string, string][], shared?: [string, string][] }} packages */
+function installPackages({ entries, asked, shared }) {
+  const tables = require("node:module")._packageTables();
+  for (const entry of entries) {
+    tables.installed.set(entry.id, { ...entry, dependencies: { __proto__: null, ...entry.dependencies }, isChanged: undefined });
+    for (const peer of entry.peers) tables.shared.set(peer, entry.dependencies[peer]);
+  }
+  for (const [key, id] of asked) {
+    tables.asked.set(key, id);
+    tables.shared.set(id.slice(0, id.lastIndexOf("@")), id);
+  }
+  for (const [name, id] of shared ?? []) tables.shared.set(name, id);
+}
+
+/** Creates what the node has not. It can be repeated. @param {any[]} entries */
+function completeFiles(entries) {
+  for (const { path, isDirectory, base64, target, sameAs } of entries) {
+    if (isDirectory) fs.mkdirSync(path, { recursive: true });
+    if (base64 !== undefined) fs.writeFileSync(path, base64, "base64");
+    if (target !== undefined || sameAs !== undefined) fs.rmSync(path, { force: true });
+    if (target !== undefined) fs.symlinkSync(target, path);
+    if (sameAs !== undefined) fs.linkSync(sameAs, path);
+  }
+}
+
+/** Removes what the imports have created, and the scripts. @param {any[]} entries */
+function finishFiles(entries) {
+  completeFiles(entries);
+  const paths = new Set(entries.map(({ path }) => path));
+  for (const top of ["/workspace", "/tmp"]) {
+    walk(fs, top, (path) => {
+      if (!paths.has(path)) fs.rmSync(path, { recursive: true });
+      return paths.has(path);
+    });
+  }
+  for (const language of fs.readdirSync(MOVE_DIRECTORY).filter((/** @type {string} */ name) => !name.includes("."))) {
+    for (const name of fs.readdirSync(`${MOVE_DIRECTORY}/${language}`)) {
+      if (name.endsWith(".sqlite")) fs.renameSync(`${MOVE_DIRECTORY}/${language}/${name}`, `/tmp/${name}`);
+    }
+  }
+  fs.rmSync(MOVE_DIRECTORY, { recursive: true });
+  for (const { path, mode, modifiedMs } of entries) {
+    if (mode === undefined) continue;
+    fs.chmodSync(path, mode);
+    fs.utimesSync(path, new Date(modifiedMs), new Date(modifiedMs));
+  }
+}
+
+/**
+ * Makes each use of an absent variable throw, until the session assigns or declares it.
+ * @param {Map<string, string>} absences
+ * @param {Function[]} functions
+ */
+function placeTombstones(absences, functions) {
+  const { ReferenceError, Reflect } = globalThis;
+  const global = globalThis;
+  const prototype = Object.getPrototypeOf(global);
+  const getters = new WeakSet();
+  for (const [name, reason] of absences) {
+    // The prototype's properties are not listed as variables, but a built-in of the same name would hide them.
+    const holder = Object.hasOwn(global, name) ? global : prototype;
+    const get = () => {
+      throw new ReferenceError(`${name} was not carried when this session moved to a new engine, because ${reason}. Define it again.`);
+    };
+    const set = (/** @type {unknown} */ value) => {
+      Reflect.deleteProperty(holder, name);
+      Reflect.defineProperty(global, name, { value, writable: true, enumerable: true, configurable: true });
+    };
+    getters.add(get);
+    Reflect.defineProperty(holder, name, { get, set, enumerable: false, configurable: true });
+  }
+  const isTombstone = (/** @type {PropertyDescriptor | undefined} */ descriptor) => descriptor?.get && getters.has(descriptor.get);
+  Reflect.defineProperty(prototype, MOVE_RECORD, { value: { absences, functions: new WeakSet(functions), isTombstone } });
+}
+
+/** @param {Manifest} manifest @param {Decoder} decoder @returns {string[]} */
+function remarksOn({ packages }, { definer, functions }) {
+  const remarks = [];
+  const assumed = new Set(functions.filter((definition) => definer?.assumed.has(definition)).map(({ name }) => name || "(anonymous)"));
+  if (assumed.size > 0) {
+    const names = [...assumed].slice(0, NAMED_FUNCTIONS_MAX).join(", ") + (assumed.size > NAMED_FUNCTIONS_MAX ? " and others" : "");
+    remarks.push(`These functions now use the top-level variables, which is wrong only if one was a closure: ${names}`);
+  }
+  const changed = packages.entries.filter((/** @type {any} */ entry) => entry.isChanged).map((/** @type {any} */ entry) => entry.id);
+  if (changed.length > 0) remarks.push(`Changes to the files of these packages are undone: ${changed.join(", ")}`);
+  return remarks;
+}
+
+/** @param {(code: string) => any} evaluate */
+export async function restore(evaluate) {
+  /** @type {Manifest} */
+  const manifest = JSON.parse(fs.readFileSync(`${VALUES_DIRECTORY}/manifest`, "utf8"));
+  const { entries, directory, environment, umask } = manifest.leftovers;
+  installPackages(manifest.packages);
+  completeFiles(entries);
+  Object.assign(process.env, Object.fromEntries(environment));
+  const hidden = manifest.hiddenProperties.filter((name) => !Object.hasOwn(globalThis, name));
+  const decoder = new Decoder(manifest, evaluate);
+  await decoder.rebuild();
+
+  /** @type {[string, string][]} */
+  const absent = hidden.map((name) => [`globalThis.${name}`, "a declaration of the same name hid it"]);
+  const absences = new Map(manifest.earlierAbsences);
+  /** @type {[Variable, any, PropertyDescriptor][]} */
+  const carried = [];
+  for (const variable of manifest.variables) {
+    const { name, holder: path = [], property } = variable;
+    const holder = path.reduce(ownValue, /** @type {any} */ (globalThis));
+    const failure = positionsOfProperty(property).map((position) => decoder.failures.get(position)).find(Boolean);
+    if (failure === undefined) {
+      carried.push([variable, holder, decoder.descriptorOf(property)]);
+    } else if (path.length === 0 || !Object.hasOwn(holder, name)) {
+      const reason = `it ${failure[1] ? "needs" : "is"} ${failure[0]}`;
+      absent.push([[...path, name].join("."), reason]);
+      if (path.length === 0) absences.set(name, reason);
+    }
+  }
+  const declared = carried.filter(([{ binding }]) => binding !== "property");
+  const remarks = remarksOn(manifest, decoder);
+  const { defineProperty, deleteProperty } = Reflect;
+  const global = globalThis;
+  const functions = decoder.functions.filter((definition) => !decoder.definer?.assumed.has(definition));
+  const finish = () => {
+    deleteProperty(global, HANDOVER);
+    finishFiles(entries);
+    process.umask(umask);
+    if (fs.existsSync(directory)) process.chdir(directory);
+    placeTombstones(absences, functions);
+    // Last, because these may replace built-ins.
+    for (const [{ name, binding }, holder, descriptor] of carried) {
+      if (binding === "property") defineProperty(holder, name, descriptor);
+    }
+  };
+  defineProperty(global, HANDOVER, { value: { values: declared.map(([, , { value }]) => value), finish }, configurable: true });
+  const declarations = declared.map(([{ binding, name }], index) => `${binding} ${name} = ${HANDOVER}.values[${index}];\n`);
+  return {
+    absent,
+    remarks,
+    has_imported_files: decoder.hasImportedFiles,
+    declarations: `// Declares the variables that the session had in its previous engine.\n${declarations.join("")}${HANDOVER}.finish();`,
+  };
+}

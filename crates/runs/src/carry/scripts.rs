@@ -1,0 +1,109 @@
+//! The scripts that read values in the old engine and rebuild them in the new one.
+
+use serde_json::{Value, json};
+
+use crate::workspace::FilePath;
+
+/// Holds the scripts and the values while they move. The last run removes it.
+const DIRECTORY: &str = "/tmp/.mcp-v8-move";
+
+/// Whether the heap has an interpreter. It uses no global, which the session may have replaced.
+pub(super) const HAS_PYTHON: &str = r#"(await import("node:vm")).runInNewContext("(global) => String(Symbol.for('mcp-v8.python') in global)")((await import("node:vm")).runInThisContext("this"))"#;
+
+/// The code of the runs that the session's history shows. The scripts themselves are files, which sessions share.
+pub(super) const RESTORE_JAVASCRIPT: &str = "\
+// Rebuilds the files and variables that the session had in its previous engine.
+await require(\"node:vm\").runInThisContext(require(\"node:fs\").readFileSync(\"/tmp/.mcp-v8-move/restore.js\", \"utf8\"))((code) => (0, eval)(code))";
+pub(super) const RESTORE_PYTHON: &str = "\
+# Rebuilds the Python variables that the session had in its previous engine.
+(lambda scope: exec(open('/tmp/.mcp-v8-move/restore.py').read(), scope) or scope['result'])({})";
+pub(super) const COPY_FILES: &str =
+    "// Copies some of the files that the session had in its previous engine.";
+
+macro_rules! sources {
+    ($($path:literal),*) => { [$(include_str!($path)),*] };
+}
+
+/// The path of a script or of values.
+pub(super) fn path(name: &str) -> FilePath {
+    FilePath::of_request(&format!("{DIRECTORY}/{name}")).expect("a constant path in /tmp")
+}
+
+/// Joins modules that import only each other into the body of one function.
+fn bundle_javascript(modules: &[&str]) -> String {
+    let lines = modules.iter().flat_map(|module| module.lines());
+    let lines = lines
+        .filter(|line| !line.starts_with("import "))
+        .map(|line| line.strip_prefix("export ").unwrap_or(line));
+    let body = lines.collect::<Vec<_>>().join("\n");
+    format!("\"use strict\";\n{body}")
+}
+
+/// The script runs in a new context, where the session has replaced no built-in. `request` is its argument.
+pub(super) fn extract_javascript(request: &Value) -> String {
+    let body = bundle_javascript(&sources![
+        "javascript/common.js",
+        "javascript/origins.js",
+        "javascript/encoder.js",
+        "javascript/leftovers.js",
+        "javascript/extract.js"
+    ]);
+    let script = json!(format!(
+        "(session, request) => {{ return (() => {{ {body}\nreturn extract(session, JSON.parse(request)); }})(); }}"
+    ));
+    let request = json!(request.to_string());
+    format!(
+        "await (await import(\"node:vm\")).runInNewContext({script})({{ \
+         load: (specifier, options) => import(specifier, options), run: (code) => (() => {{}}).constructor(`return ${{code}}`)(), \
+         createRequire: (await import(\"node:module\")).createRequire }}, {request})"
+    )
+}
+
+pub(super) fn restore_javascript() -> String {
+    let body = bundle_javascript(&sources![
+        "javascript/common.js",
+        "javascript/definitions.js",
+        "javascript/decoder.js",
+        "javascript/restore.js"
+    ]);
+    format!("(() => {{ {body}\nreturn restore; }})()")
+}
+
+/// Runs modules under their own names, which pickled values refer to, and assigns `result` the value of `call`.
+fn bundle_python(modules: &[(&str, &str)], call: &str) -> String {
+    // A JSON array of strings is also a Python literal.
+    let modules = json!(modules);
+    format!(
+        "import sys, types\n\
+         for name, source in {modules}:\n    \
+             module = sys.modules[name] = types.ModuleType(name)\n    \
+             exec(compile(source, f'<{{name}}>', 'exec'), vars(module))\n\
+         result = module.{call}\n"
+    )
+}
+
+/// The session may have replaced any name, so the code starts from a literal.
+pub(super) fn extract_python(request: &Value) -> String {
+    let [rebuild, reducers, extract] = sources![
+        "python/_move_rebuild.py",
+        "python/_move_reducers.py",
+        "python/_move_extract.py"
+    ];
+    let script = json!(bundle_python(
+        &[
+            ("_move_rebuild", rebuild),
+            ("_move_reducers", reducers),
+            ("_move_extract", extract),
+        ],
+        &format!("extract({})", json!(request.to_string())),
+    ));
+    format!("(lambda scope: __import__('builtins').exec({script}, scope) or scope['result'])({{}})")
+}
+
+pub(super) fn restore_python() -> String {
+    let [rebuild, restore] = sources!["python/_move_rebuild.py", "python/_move_restore.py"];
+    bundle_python(
+        &[("_move_rebuild", rebuild), ("_move_restore", restore)],
+        "restore()",
+    )
+}

@@ -127,6 +127,14 @@ pub enum Error {
         /// The number of the latest commit.
         last: u64,
     },
+    /// A negative commit number reaches the runs that have rebuilt the session in a new engine.
+    #[error(
+        "`commit`: -{count} is before the session's move to a new engine; its earlier runs are in the reflog, so name one of those heaps"
+    )]
+    BeforeMove {
+        /// How many commits to go back.
+        count: u64,
+    },
     /// The operation needs runs that the history limit has removed.
     #[error("the history was trimmed: the runs before run {first} no longer exist")]
     Trimmed {
@@ -416,6 +424,7 @@ impl CallerError for Error {
             | Self::Field { .. }
             | Self::NotDeleted
             | Self::BeforeStart { .. }
+            | Self::BeforeMove { .. }
             | Self::Cursor
             | Self::Limit { .. }
             | Self::SeveralBegin { .. }
@@ -497,7 +506,7 @@ impl CallerError for Error {
         match self {
             Self::Name { .. } | Self::NotDeleted => Some("session"),
             Self::Field { field, .. } => Some(*field),
-            Self::BeforeStart { .. } => Some("commit"),
+            Self::BeforeStart { .. } | Self::BeforeMove { .. } => Some("commit"),
             Self::Cursor => Some("cursor"),
             Self::Limit { .. } => Some("limit"),
             Self::HeapMismatch => Some("if_heap"),

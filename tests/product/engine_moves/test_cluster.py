@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.harness.testbed import Cluster, Node, wait_until
+from tests.harness.testbed import Cluster, Node, reserve_port, wait_until
 from tests.product.python.client import Client
 from tests.product.python.fixtures import program
 
@@ -69,6 +69,10 @@ def test_a_session_moves_at_its_next_run(old_binary):
         # An upload moves the session, and leaves the notice for the next code.
         client.upload("clock", "new.txt", b"new")
         assert engine_of(client, "clock") != engine
+        assert len(notices(client.call("/api/sessions/clock/fork", {"name": "fork"}))) == 1
+        for count in (2, 3, 9):
+            status, refusal = client.send("/api/sessions/clock/reset", {"commit": -count})
+            assert status == 400 and "reflog" in refusal["detail"], refusal
         node.kill()
         node.restart()
         reply = client.run(f"[{INTACT}, require('fs').readFileSync('new.txt', 'utf8')]", session="clock", **JS)
@@ -96,6 +100,26 @@ def test_a_session_moves_at_its_next_run(old_binary):
         for words, cause in [((own,), "own engine"), ((engine,), "retired"), (("ffff",), "ffff"), ((own, "--sweep-percent=101"), "101")]:
             refusal = operator.attempt("engines", "move", *words)
             assert refusal.returncode != 0 and cause in refusal.stderr, refusal
+
+
+def test_contributors_still_cannot_approve(old_binary):
+    host = f"127.0.0.1:{reserve_port()}"
+    node = Node(old_binary, "--auth=keys", "--config=config.toml", "--audit-log=audit.log")
+    (node.directory / "config.toml").write_text(f'[net.shop]\nhosts = ["{host}"]\napprove = true\n')
+    with node:
+        author, starter, other = (Client(node.port, node.create_key(name, "--role", "admin")) for name in ("author", "starter", "other"))
+        author.result(VOLATILE, session="s", **JS)
+        starter.result("n++", session="s", **JS)
+        upgrade(node)
+        Operator(f"--directory-path={node.data}").move("--carry-values", "--sweep-percent=0")
+        task = starter.task(f"await fetch('http://{host}/', {{ method: 'POST' }})", session="s", **JS)
+        path = f"{task.path}/approvals/{task.waiting('approvals')[0]['approval_id']}"
+        assert author.send(path, {"approve": True})[0] == 403
+        other.call(path, {"approve": False})
+        assert len(notices(task.end()["report"])) == 1
+        assert node.stop() == 0
+        [line] = [json.loads(line) for line in (node.directory / "audit.log").read_text().splitlines() if "MoveSession" in line]
+        assert (line["protocol"], line["target"]["session"], line["target"]["change"]) == ("node", "s", "carried")
 
 
 class Load:

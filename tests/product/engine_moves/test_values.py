@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from tests.harness.npm_fixtures import npm_fixture
+from tests.harness.python_runtime import runtime_directory
 from tests.harness.testbed import ROOT, Node, Process, wait_until
 from tests.product.connections.fixtures import REGISTRY
 from tests.product.python.client import Client
 from tests.product.python.fixtures import program
-from tests.harness.python_runtime import runtime_directory
 
 from .releases import Operator, notices, released
 
@@ -29,7 +29,7 @@ DESCRIBE_JAVASCRIPT = """
   const isData = typeof value !== "function" && !util.types.isModuleNamespaceObject(value) && !value?.readFileSync;
   const options = { depth: null, maxArrayLength: 3000, maxStringLength: null };
   return [[name, [isData, isData ? util.inspect(value, options) : typeof value]]];
-}))`)(NAMES, (await import("node:vm")).runInThisContext, await import("node:util"))
+}))`)(NAMES, (code) => (() => {}).constructor("return " + code)(), await import("node:util"))
 """
 DESCRIBE_PYTHON = """
 def _describe(value, seen=()):
@@ -38,13 +38,13 @@ def _describe(value, seen=()):
     inner = lambda item: _describe(item, (*seen, id(value)))
     if hasattr(value, 'to_csv') and not isinstance(value, type) and 'GroupBy' not in kind.__name__:
         return [kind.__name__, value.to_csv(), str(value.dtypes), repr(value.index)]
-    if kind.__name__ == 'ndarray': return [str(value.dtype), value.shape, str(value.tolist())]
+    if kind.__name__ in ('ndarray', 'MaskedArray'): return [str(value.dtype), value.shape, str(value.tolist())]
     if isinstance(value, dict): return [kind.__name__, [[inner(key), inner(item)] for key, item in value.items()]]
     if isinstance(value, list | tuple): return [kind.__name__, [inner(item) for item in value]]
     if isinstance(value, set): return sorted(str(inner(item)) for item in value)
     if hasattr(value, 'get_params') and not isinstance(value, type): return [kind.__name__, inner(vars(value))]
     return __import__('re').sub(r' at 0x\\w+', '', repr(value))
-_is_data = lambda value: not callable(value) and type(value).__name__ != 'module'
+_is_data = lambda value: not callable(value) and not isinstance(value, type(__import__('sys')))
 _hash = lambda value: __import__('hashlib').sha256(str(_describe(value)).encode()).hexdigest() + str(_describe(value))[:200]
 __import__('json').dumps([
     [name, [_is_data(value), _hash(value) if _is_data(value) else callable(value)]]
@@ -90,7 +90,8 @@ class Session:
             listed = self.client.call(f"/api/sessions/{self.name}/variables")["variables"]
             names = [variable["name"] for variable in listed if variable["name"] in code + self.case.get("task", "")]
             script = DESCRIBE_JAVASCRIPT.replace("NAMES", json.dumps(names))
-            variables |= {f"javascript {name}": text for name, text in json.loads(self.client.result(script, heap=heap, language="javascript"))}
+            described = json.loads(self.client.result(script, heap=heap, language="javascript"))
+            variables |= {f"javascript {name}": text for name, text in described}
         return variables, [self.client.result(**self.step(probe), heap=heap) for probe in self.case["probes"]]
 
     def use(self):
@@ -131,7 +132,7 @@ class Upgrade:
         self.operator.move("--carry-values", "--sweep-percent=50")
         with ThreadPoolExecutor(2) as pool:
             used = dict(zip(self.sessions[::2], pool.map(Session.use, self.sessions[::2]), strict=True))
-        self.node.wait_until("the sweep", lambda: not any("next run" in reason for reason in self.operator.remaining().values()), interval_secs=1)
+        self.node.wait_until("the sweep", lambda: "next run" not in str(self.operator.remaining()), interval_secs=1)
         self.remaining = self.operator.remaining()
         self.notices = {session.name: used[session] if session in used else session.use() for session in self.sessions}
 
@@ -173,7 +174,8 @@ def test_each_variable_is_equal_or_named(upgrade, case, is_trimmed):
     for key, description in variables.items():
         language, name = key.split(" ", 1)
         outcome = "absent" if name in session.absent else "equal" if moved_variables.get(key) == description else "different"
-        upgrade.counts[f"{'data' if description[0] else 'code'} {outcome}"] += 1
+        kind = "code" if not description[0] else "handle" if name in session.case.get("handles", []) else "data"
+        upgrade.counts[f"{kind} {outcome}"] += 1
         if name in session.absent:
             error = upgrade.client.error(f"{name}()", session=session.name, language=language)
             assert f"{name} was not carried" in error["message"]

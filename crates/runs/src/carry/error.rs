@@ -24,12 +24,12 @@ impl std::fmt::Display for Stage {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A script did not complete.
-    #[error("{stage} its values ended with the status {status}")]
+    #[error("{stage} its values ended with the status {}", status.as_str())]
     Script {
         /// Where the script ran.
         stage: Stage,
         /// The status of its run.
-        status: &'static str,
+        status: run::Status,
     },
     /// A script's result, or a listing of files, is invalid or too large.
     #[error("{0} its values gave an invalid result")]
@@ -46,6 +46,19 @@ pub enum Error {
     /// A run was refused, or the cluster failed.
     #[error(transparent)]
     Run(#[from] run::Error),
+}
+
+impl Error {
+    /// Whether higher limits or fewer values may help.
+    pub fn is_limit(&self) -> bool {
+        matches!(
+            self,
+            Self::Script {
+                status: run::Status::TimedOut | run::Status::OutOfMemory,
+                ..
+            }
+        )
+    }
 }
 
 impl From<sessions::Error> for Error {

@@ -20,6 +20,7 @@ use super::report::{JavaScriptValues, PythonExclusions, PythonValues};
 use super::tree::StoredTree;
 use super::{Error, scripts};
 use crate::executions::Executions;
+use crate::run::Status;
 use crate::workspace::{FileLookup, FilePath, FileQuery, Workspace, Workspaces};
 
 /// The script gets the code of the latest runs, within these limits, to find out where functions were defined.
@@ -274,11 +275,11 @@ impl<'a> Extractor<'a> {
             Outcome::Done(done) if done.error.is_none() => return Ok(done),
             Outcome::Done(done) => {
                 tracing::debug!(error = ?done.error, "the script that reads a heap's values failed");
-                "failed"
+                Status::Failed
             }
-            Outcome::TimedOut(_) => "timed_out",
-            Outcome::OutOfMemory(_) => "out_of_memory",
-            _ => "crashed",
+            Outcome::TimedOut(_) => Status::TimedOut,
+            Outcome::OutOfMemory(_) => Status::OutOfMemory,
+            _ => Status::Crashed,
         };
         Err(Error::Script {
             stage: Stage::Reading,

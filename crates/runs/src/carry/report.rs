@@ -71,7 +71,7 @@ impl Report {
             remarks += &format!(" {}.", printable(remark));
         }
         let mut notice = "this session has moved to a new engine, with copies of its files and variables. Modules \
-                          were imported again, which resets their internal state, and servers and connections are closed."
+                          were imported again, which resets their settings and internal state, and servers and connections are closed."
             .to_owned();
         let bytes_max = MOVE_NOTICE_BYTES_MAX - remarks.len() - 3 * PART_BYTES_MAX;
         for (index, (name, reason)) in self.absent.iter().enumerate() {

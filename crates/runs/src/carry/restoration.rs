@@ -180,7 +180,7 @@ impl<'a> Restorer<'a> {
                 tracing::debug!(error = ?reply.error, "the script that rebuilds a heap's values failed");
                 Err(Error::Script {
                     stage: Stage::Rebuilding,
-                    status: reply.status.as_str(),
+                    status: reply.status,
                 })
             }
         }

@@ -107,3 +107,17 @@ pub(super) fn restore_python() -> String {
         "restore()",
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_run_is_marked_as_part_of_a_move() {
+        for code in [RESTORE_JAVASCRIPT, RESTORE_PYTHON, COPY_FILES] {
+            let first_line = code.lines().next().expect("a line");
+            assert!(first_line.ends_with(sessions::CARRIED_RUN_MARK), "{code}");
+        }
+        assert!(restore_javascript().contains(sessions::CARRIED_RUN_MARK));
+    }
+}

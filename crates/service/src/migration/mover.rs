@@ -333,6 +333,9 @@ impl Move<'_> {
                 "{}; repeat `mcp-v8 admin engines move` with --carry-values",
                 obstacle.cause()
             )),
+            Failure::Carry(error) if !error.is_limit() => lasting(format!(
+                "{error}; copy its files with `mcp-v8 session cp OLD: NEW:`, and delete it"
+            )),
             Failure::Carry(error) => lasting(format!(
                 "{error}; raise the maximum limits of runs and repeat `mcp-v8 admin engines move`, or let its owner delete large variables"
             )),

@@ -99,12 +99,15 @@ impl Sessions {
         let deadline = caller.deadline();
         let inner = &self.inner;
         let mut options = options.unwrap_or_default();
+        let mut move_notice = None;
         let (heap, engine_id) = match from {
             Some((source, point)) => {
                 let record = self.record(caller, source).await?;
                 // A fork inherits the restrictions of its source.
                 options.allowlists = options.allowlists.and(allowlists_of(&record));
                 options.persist_tmp = options.persist_tmp.or(record.persist_tmp);
+                // The source's next reply would have told its user.
+                move_notice = Some(record.move_notice.clone()).filter(|text| !text.is_empty());
                 match self.heap_at(caller, &record, point).await? {
                     // The heap may belong to another session, and therefore to another engine.
                     Some(heap) => (Some(heap), self.commit_at(heap).await?.engine_id),
@@ -121,7 +124,9 @@ impl Sessions {
             engine_id,
             options,
         };
-        self.create_at(caller, &name, begins, deadline).await
+        let mut session = self.create_at(caller, &name, begins, deadline).await?;
+        session.warnings.extend(move_notice);
+        Ok(session)
     }
 
     /// Creates a session whose head is `heap`.

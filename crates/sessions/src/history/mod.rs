@@ -8,6 +8,7 @@
 
 pub(super) mod compare;
 pub(super) mod create;
+pub(crate) mod carried;
 mod engine_policy;
 pub(super) mod forks;
 pub(super) mod inspect;
@@ -370,6 +371,9 @@ impl Sessions {
                     Some(heap) => self.commit_at(heap).await?.number,
                     None => 0,
                 };
+                if let Some(head) = head {
+                    self.require_after_move(head, count).await?;
+                }
                 last.checked_sub(count)
                     .ok_or(Error::BeforeStart { count, last })?
             }

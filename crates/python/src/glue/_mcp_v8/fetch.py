@@ -19,7 +19,7 @@ NO_PROXIES = "code cannot choose a proxy; the operator can set HTTPS_PROXY for t
 
 
 class FetchError(ConnectionError):
-    """A failed request. `code` is one of the error codes in docs/network.md."""
+    """A failed request. `code` is one of the error codes in docs/errors.md."""
 
     def __init__(self, message: str, code: str = "invalid_request") -> None:
         super().__init__(message)

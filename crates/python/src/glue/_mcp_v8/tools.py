@@ -159,7 +159,7 @@ def _error(failure: Failure, tool: str | None = None) -> Exception:
 
 
 def _unwrap(name: str, result: dict[str, Any], is_raw: bool) -> object:
-    """Follows the table of results in docs/tools.md. JavaScript's conversion would turn large integers into strings."""
+    """Follows the table of results in docs/reference/tools.md. JavaScript's conversion would turn large integers into strings."""
     content = result.get("content") or []
     structured = result.get("structuredContent")
     texts = [item["text"] for item in content if item.get("type") == "text" and isinstance(item.get("text"), str)]

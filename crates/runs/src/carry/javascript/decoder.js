@@ -2,7 +2,8 @@
 
 /** @import { Encoded, Manifest, Origin, Property, ValueNode } from "./common.js" */
 
-import { CONFIGURABLE, DEFAULT_FLAGS, ENUMERABLE, VALUES_DIRECTORY, WRITABLE, importOptions, isObject, ownValue, primitiveExports, sourceOf } from "./common.js";
+import { CONFIGURABLE, DEFAULT_FLAGS, ENUMERABLE, VALUES_DIRECTORY, WRITABLE } from "./common.js";
+import { importOptions, isObject, ownValue, primitiveExports, sourceOf } from "./common.js";
 import { Definer, Undefinable } from "./definitions.js";
 
 /** @param {Encoded | undefined} encoded */
@@ -62,8 +63,8 @@ export class Decoder {
       this.#values.push(undefined);
       if (node.origin || ["function", "member", "view", "boxed"].includes(node.kind)) this.#deferred.set(position, node);
       else this.#attempt(position, () => this.#create(node));
-      const targets = [...positionsIn([node.prototype ?? null, ...(node.values ?? [])]), ...(node.properties ?? []).flatMap(positionsOfProperty)];
-      for (const target of targets) references.push(position, target);
+      for (const target of positionsIn([node.prototype ?? null, ...(node.values ?? [])])) references.push(position, target);
+      for (const target of node.properties?.flatMap(positionsOfProperty) ?? []) references.push(position, target);
     }
     for (const [position, node] of this.#deferred) {
       if (node.origin) await this.#resolveExport(position, node, node.origin);
@@ -114,7 +115,8 @@ export class Decoder {
     const needed = ["member", "view", "boxed"].includes(node.kind) ? positionsIn(node.values ?? []) : [];
     for (const other of needed) this.#resolve(other);
     // Otherwise it gets the reason of the node that it needs.
-    if (needed.every((other) => !this.failures.has(other) && this.#values[other] !== undefined)) this.#attempt(position, () => this.#create(node));
+    const isPossible = needed.every((other) => !this.failures.has(other) && this.#values[other] !== undefined);
+    if (isPossible) this.#attempt(position, () => this.#create(node));
   }
 
   /** @param {ValueNode} node @returns {unknown} */
@@ -132,7 +134,8 @@ export class Decoder {
       case "boxed": return Object(this.decode(values[0]));
       case "buffer": return this.#readBuffer(data[0], data[1]);
       case "view": return new global[data[0]](this.decode(values[0]), data[1], data[2]);
-      case "text": return data[0].startsWith("Temporal.") ? global.Temporal[data[0].split(".")[1]].from(data[1]) : new global[data[0]](data[1]);
+      case "text": return new global[data[0]](data[1]);
+      case "temporal": return global.Temporal[data[0]].from(data[1]);
       case "member": return this.#member(this.decode(values[0]), this.decode(values[1]), data);
       case "function": return this.#define(data);
       default: throw new Undefinable(data);
@@ -174,7 +177,8 @@ export class Decoder {
     this.hasImportedFiles ||= /^(\.|\/|file:)/.test(specifier);
     let value;
     try {
-      value = loader === "global" ? globalThis : loader === "require" ? require(specifier) : await import(specifier, importOptions(specifier));
+      if (loader === "import") value = await import(specifier, importOptions(specifier));
+      else value = loader === "require" ? require(specifier) : globalThis;
       for (const key of path) value = value[key];
     } catch {
       value = undefined;
@@ -188,7 +192,8 @@ export class Decoder {
     if (kind !== "export") return;
     const { type, name, primitives } = data;
     // Engines may name their built-in functions differently.
-    const isRenamed = name !== undefined && loader !== "global" && !specifier.startsWith("node:") && value && String(ownValue(value, "name")) !== name;
+    const isBuiltin = loader === "global" || require("node:module").isBuiltin(specifier);
+    const isRenamed = name !== undefined && !isBuiltin && isObject(value) && String(ownValue(value, "name")) !== name;
     if (typeof value !== type || value === null || isRenamed) {
       this.failures.set(position, [`${place}, which is missing or fails to load`, false]);
     } else if (primitives !== undefined && primitives !== primitiveExports(value)) {
@@ -200,12 +205,13 @@ export class Decoder {
   #fill(value, { kind, values = [], prototype, properties, isSealed, origin }) {
     // A module's frozen export has not changed since its import.
     if (kind === "export" || (origin && Object.isFrozen(value) && kind !== "map" && kind !== "set")) return value;
-    if (kind === "map" || kind === "set") value.clear();
+    // A module's export may be of a subclass.
+    if (kind === "map" || kind === "set") (kind === "map" ? Map : Set).prototype.clear.call(value);
     if (kind === "array") value.length = 0;
     for (let index = 0; index < values.length; index++) {
-      if (kind === "array") value.push(this.decode(values[index]));
-      if (kind === "set") value.add(this.decode(values[index]));
-      if (kind === "map") value.set(this.decode(values[index]), this.decode(values[++index]));
+      if (kind === "array") Array.prototype.push.call(value, this.decode(values[index]));
+      if (kind === "set") Set.prototype.add.call(value, this.decode(values[index]));
+      if (kind === "map") Map.prototype.set.call(value, this.decode(values[index]), this.decode(values[++index]));
     }
     if (properties && (origin ? kind === "object" : ["function", "member", "error"].includes(kind))) {
       for (const key of Reflect.ownKeys(value)) Reflect.deleteProperty(value, key);

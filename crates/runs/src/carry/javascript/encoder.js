@@ -2,7 +2,8 @@
 
 /** @import { Encoded, Origin, Property, ValueNode } from "./common.js" */
 
-import { CONFIGURABLE, DEFAULT_FLAGS, ENUMERABLE, VALUES_DIRECTORY, WRITABLE, isObject, ownValue, primitiveExports, sourceOf } from "./common.js";
+import { CONFIGURABLE, DEFAULT_FLAGS, ENUMERABLE, VALUES_DIRECTORY, WRITABLE } from "./common.js";
+import { isObject, ownValue, primitiveExports, sourceOf } from "./common.js";
 import { isSessionFile } from "./origins.js";
 
 const CHUNK_CHARS = 2 << 20;
@@ -60,7 +61,8 @@ export class Encoder {
   encode(value) {
     if (value === undefined) return ["undefined"];
     if (typeof value === "bigint") return ["bigint", String(value)];
-    if (typeof value === "number" && (!Number.isFinite(value) || Object.is(value, -0))) return ["number", value === 0 ? "-0" : String(value)];
+    if (Object.is(value, -0)) return ["number", "-0"];
+    if (typeof value === "number" && !Number.isFinite(value)) return ["number", String(value)];
     if (!isObject(value) && typeof value !== "symbol") return /** @type {Encoded} */ (value);
     let position = this.#positions.get(value);
     if (position === undefined) {
@@ -150,14 +152,16 @@ export class Encoder {
     };
     if (isClass) this.#addMembers(definition, source);
     const isGenerator = this.#realm.types.isGeneratorFunction(definition);
-    const isImplied = (/** @type {string | symbol} */ key) => (isGenerator && key === "prototype") || key === "arguments" || key === "caller";
-    return this.#withProperties({ kind: "function", data }, definition, isClass ? undefined : isImplied);
+    /** @type {(string | symbol)[]} */
+    const implied = isClass ? [] : ["arguments", "caller", ...(isGenerator ? ["prototype"] : [])];
+    return this.#withProperties({ kind: "function", data }, definition, (key) => implied.includes(key));
   }
 
   /** Methods are bound to their class by `super` and private names. @param {Function} definition @param {string} source */
   #addMembers(definition, source) {
     const prototype = ownValue(definition, "prototype");
-    this.#members.set(prototype, { kind: "member", values: [this.encode(definition), "prototype"], data: { key: "prototype", part: "value" } });
+    const data = { key: "prototype", part: "value" };
+    this.#members.set(prototype, { kind: "member", values: [this.encode(definition), "prototype"], data });
     for (const holder of [definition, prototype]) {
       for (const key of Reflect.ownKeys(holder)) {
         const descriptor = /** @type {any} */ (Object.getOwnPropertyDescriptor(holder, key));
@@ -183,7 +187,8 @@ export class Encoder {
       return this.#withProperties({ kind: "map", values: entries.flat() }, value);
     }
     if (types.isSet(value)) {
-      return this.#withProperties({ kind: "set", values: Array.from(Set.prototype.values.call(value), (item) => this.encode(item)) }, value);
+      const values = Array.from(Set.prototype.values.call(value), (item) => this.encode(item));
+      return this.#withProperties({ kind: "set", values }, value);
     }
     if (types.isDate(value)) return this.#withProperties({ kind: "date", data: String(Date.prototype.getTime.call(value)) }, value);
     if (types.isRegExp(value)) {
@@ -211,7 +216,8 @@ export class Encoder {
     if (isExact && base === "URL") {
       this.#members.set(value.searchParams, { kind: "member", values: [this.encode(value), "searchParams"], data: { part: "read" } });
     }
-    if (isExact && (/^(URL|URLSearchParams|Temporal\.\w+)$/.test(base))) return { kind: "text", data: [base, value.toString()] };
+    if (isExact && (base === "URL" || base === "URLSearchParams")) return { kind: "text", data: [base, value.toString()] };
+    if (isExact && base.startsWith("Temporal.")) return { kind: "temporal", data: [base.split(".")[1], value.toString()] };
     if (isExact && base === "Headers") return { kind: "text", data: [base, Array.from(value)] };
     if (isExact && base === "TextEncoder") return { kind: "text", data: [base] };
     if (base === "DatabaseSync") throw new Unfaithful(this.#saveDatabase(value));
@@ -304,7 +310,7 @@ export class Encoder {
    */
   #withProperties(node, value, isImplied, elementCount = 0) {
     const keys = Reflect.ownKeys(value).slice(elementCount).filter((key) => !isImplied?.(key));
-    node.properties = keys.map((key) => this.encodeProperty(key, /** @type {PropertyDescriptor} */ (Object.getOwnPropertyDescriptor(value, key))));
+    node.properties = keys.map((key) => this.encodeProperty(key, Object.getOwnPropertyDescriptor(value, key) ?? {}));
     const prototype = Object.getPrototypeOf(value);
     // An async or generator function gets its prototype from its syntax.
     if (typeof value !== "function" || typeof prototype === "function") node.prototype = this.encode(prototype);

@@ -84,7 +84,8 @@ function readPatches({ global }, history) {
   const patches = [];
   for (const name of Object.getOwnPropertyNames(globalThis).filter((name) => /^[A-Z]/.test(name))) {
     for (const holder of [[name], [name, "prototype"]]) {
-      const [theirs, pristine] = [global, globalThis].map((root) => holder.reduce((value, key) => isObject(value) && ownValue(value, key), root));
+      const find = (/** @type {any} */ root) => holder.reduce((value, key) => isObject(value) && ownValue(value, key), root);
+      const [theirs, pristine] = [global, globalThis].map(find);
       for (const key of isObject(theirs) && isObject(pristine) ? Object.getOwnPropertyNames(theirs) : []) {
         const descriptor = /** @type {PropertyDescriptor} */ (Object.getOwnPropertyDescriptor(theirs, key));
         const definition = descriptor.value ?? descriptor.get;
@@ -130,9 +131,9 @@ export async function extract({ load, run, createRequire }, { names, history, is
   fs.mkdirSync(VALUES_DIRECTORY, { recursive: true });
   const encoder = new Encoder(realm, origins, new Set(values));
   // A method or a URL's parameters can only be recreated through a holder that was found first.
-  const isHolder = (/** @type {unknown} */ value) =>
-    typeof value === "function" ? /^class\b/.test(sourceOf(value)) : isObject(value) && !realm.types.isProxy(value) && "searchParams" in value;
-  for (const value of values.filter(isHolder)) encoder.encode(value);
+  for (const value of values.filter((value) => isObject(value) && !realm.types.isProxy(value))) {
+    if (typeof value === "function" ? /^class\b/.test(sourceOf(value)) : "searchParams" in value) encoder.encode(value);
+  }
   const variables = [...bindings, ...patches].map(({ name, binding, descriptor, holder }) => ({
     name, binding, holder, property: encoder.encodeProperty(name, descriptor),
   }));

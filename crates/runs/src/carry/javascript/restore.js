@@ -65,7 +65,9 @@ function finishFiles(entries) {
  * @param {Function[]} functions
  */
 function placeTombstones(absences, functions) {
-  const { ReferenceError, Reflect } = globalThis;
+  // The session may replace these later.
+  const AbsenceError = ReferenceError;
+  const { defineProperty, deleteProperty } = Reflect;
   const global = globalThis;
   const prototype = Object.getPrototypeOf(global);
   const getters = new WeakSet();
@@ -73,17 +75,17 @@ function placeTombstones(absences, functions) {
     // The prototype's properties are not listed as variables, but a built-in of the same name would hide them.
     const holder = Object.hasOwn(global, name) ? global : prototype;
     const get = () => {
-      throw new ReferenceError(`${name} was not carried when this session moved to a new engine, because ${reason}. Define it again.`);
+      throw new AbsenceError(`${name} was not carried when this session moved to a new engine, because ${reason}. Define it again.`);
     };
     const set = (/** @type {unknown} */ value) => {
-      Reflect.deleteProperty(holder, name);
-      Reflect.defineProperty(global, name, { value, writable: true, enumerable: true, configurable: true });
+      deleteProperty(holder, name);
+      defineProperty(global, name, { value, writable: true, enumerable: true, configurable: true });
     };
     getters.add(get);
-    Reflect.defineProperty(holder, name, { get, set, enumerable: false, configurable: true });
+    defineProperty(holder, name, { get, set, enumerable: false, configurable: true });
   }
   const isTombstone = (/** @type {PropertyDescriptor | undefined} */ descriptor) => descriptor?.get && getters.has(descriptor.get);
-  Reflect.defineProperty(prototype, MOVE_RECORD, { value: { absences, functions: new WeakSet(functions), isTombstone } });
+  defineProperty(prototype, MOVE_RECORD, { value: { absences, functions: new WeakSet(functions), isTombstone } });
 }
 
 /** @param {Manifest} manifest @param {Decoder} decoder @returns {string[]} */

@@ -79,7 +79,7 @@ def _module_data(modules: set[str]) -> Entries:
 
 def _distributions() -> dict[str, tuple[str, str]]:
     """The name and version of the distribution that has each top-level module."""
-    found = {}
+    found: dict[str, tuple[str, str]] = {}
     for name, entries in vars(sys.modules["_mcp_v8.packages"])["installed"].items():
         directories = [entry for entry in entries if entry.endswith(".dist-info")]
         if directories and os.path.isdir(f"{site.getsitepackages()[0]}/{directories[0]}"):

@@ -89,6 +89,8 @@ class SessionPickler(pickle.Pickler):
             return rebuild.user_attribute, (self._require(value._location[0], value), value._location[1])
         if kind in (types.FunctionType, types.BuiltinFunctionType, type(functools.cache(id))) or isinstance(value, type):
             return self._reduce_definition(value)
+        if kind is types.MethodType and not isinstance(value.__func__, types.FunctionType):
+            return NotImplemented
         if reducer := _REDUCERS.get(kind):
             return reducer(value)
         return self._reduce_instance(value)

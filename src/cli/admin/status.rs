@@ -201,7 +201,7 @@ fn engine_warnings(engine: &EngineRow) -> String {
             }
             (Some(_), _) => "retire it once its sessions have moved".to_owned(),
             (None, _) => format!(
-                "run `mcp-v8 admin engines move {id:.16}` or `mcp-v8 admin engines migrate {id:.16}`, then retire it"
+                "run `mcp-v8 admin engines move {id:.16} --carry-values` or `mcp-v8 admin engines migrate {id:.16}`, then retire it"
             ),
         };
         text += &format!("{subject} is older than that of {nodes}: {advice}");

@@ -19,11 +19,12 @@ from tests.product.python.fixtures import program
 from .releases import Operator, notices, released
 
 SESSIONS = tomllib.loads((Path(__file__).parent / "sessions.toml").read_text())
+CASES = [(case, is_trimmed) for case in SESSIONS for is_trimmed in (False, True) if not (is_trimmed and SESSIONS[case].get("is_whole_only"))]
 HISTORY_LIMIT = "[history]\nruns-max = 1\ntrim-interval-secs = 1\n"
 
 # These share no code with the move. They describe each variable's contents, without addresses.
 DESCRIBE_JAVASCRIPT = """
-(await import("node:vm")).runInNewContext(`(names, run, util) => JSON.stringify(names.flatMap((name) => {
+(await import("node:vm")).runInNewContext(`(names, run, util) => JSON.stringify([...names].flatMap((name) => {
   let value;
   try { value = /^[\\\\w$]+$/.test(name) ? run(name) : run("this")[name] } catch (error) { return [] }
   const isData = typeof value !== "function" && !util.types.isModuleNamespaceObject(value) && !value?.readFileSync;
@@ -106,7 +107,7 @@ class Upgrade:
         self.node = node
         self.registry = registry
         self.client = Client(node.port)
-        self.sessions = [Session(self.client, case, is_trimmed) for case in SESSIONS for is_trimmed in (False, True)]
+        self.sessions = [Session(self.client, case, is_trimmed) for case, is_trimmed in CASES]
         self.operator = Operator(f"--directory-path={node.data}")
         self.counts = collections.Counter()
 
@@ -121,7 +122,7 @@ class Upgrade:
                 session.create()
 
     def is_trimmed(self, session):
-        return len(self.client.call(f"/api/sessions/{session.name}/log")["commits"]) == 1
+        return not session.is_trimmed or len(self.client.call(f"/api/sessions/{session.name}/log")["commits"]) == 1
 
     def move(self):
         self.before = {session.name: session.observe() for session in self.sessions}
@@ -148,7 +149,7 @@ def upgrade(request, tmp_path_factory):
         upgrade.node.timeout_secs *= 10
         with upgrade.node:
             upgrade.create_sessions(is_trimmed=True)
-            wait_until("the trims", lambda: all(map(upgrade.is_trimmed, upgrade.sessions[1::2])), interval_secs=1)
+            wait_until("the trims", lambda: all(map(upgrade.is_trimmed, upgrade.sessions)), interval_secs=1)
             upgrade.node.stop()
             upgrade.configure()
             upgrade.node.restart()
@@ -159,8 +160,7 @@ def upgrade(request, tmp_path_factory):
             print(f"{len(upgrade.sessions)} sessions of format {request.param}: {dict(counts)}")
 
 
-@pytest.mark.parametrize("is_trimmed", [False, True], ids=["whole", "trimmed"])
-@pytest.mark.parametrize("case", SESSIONS)
+@pytest.mark.parametrize(("case", "is_trimmed"), CASES)
 def test_each_variable_is_equal_or_named(upgrade, case, is_trimmed):
     session = Session(upgrade.client, case, is_trimmed)
     assert session.name not in upgrade.remaining, upgrade.remaining[session.name]

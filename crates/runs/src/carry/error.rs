@@ -37,6 +37,12 @@ pub enum Error {
     /// The old engine is from before files or the listing of variables.
     #[error("its engine cannot list variables and files")]
     Unsupported,
+    /// A worker would not list all variables.
+    #[error("it has {count_max} or more variables")]
+    TooManyVariables {
+        /// The size of a worker's list.
+        count_max: usize,
+    },
     /// Each attempt to load Python's values found another one that fails.
     #[error("more than {rounds} of its Python variables failed to load")]
     TooManyFailures {

@@ -149,7 +149,8 @@ impl<'a> Extractor<'a> {
             return Err(Error::Unsupported);
         }
         if done.globals.len() >= VARIABLES_MAX {
-            return Err(Error::Malformed(Stage::Reading));
+            let count_max = VARIABLES_MAX;
+            return Err(Error::TooManyVariables { count_max });
         }
         let listed: BTreeSet<_> = done.globals.into_iter().map(|global| global.name).collect();
         // A Python variable is listed with this suffix if JavaScript has one of the same name.

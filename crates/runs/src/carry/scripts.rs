@@ -43,7 +43,9 @@ fn bundle_javascript(modules: &[&str]) -> String {
 pub(super) fn extract_javascript(request: &Value) -> String {
     let body = bundle_javascript(&sources![
         "javascript/common.js",
+        "javascript/shapes.js",
         "javascript/origins.js",
+        "javascript/patches.js",
         "javascript/encoder.js",
         "javascript/leftovers.js",
         "javascript/extract.js"
@@ -62,6 +64,7 @@ pub(super) fn extract_javascript(request: &Value) -> String {
 pub(super) fn restore_javascript() -> String {
     let body = bundle_javascript(&sources![
         "javascript/common.js",
+        "javascript/shapes.js",
         "javascript/definitions.js",
         "javascript/decoder.js",
         "javascript/restore.js"

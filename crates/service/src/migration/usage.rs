@@ -112,7 +112,7 @@ impl UsageScanner<'_> {
         } else if self.sessions_with_programs.contains(&session.id) {
             Obstacle::UnfinishedProgram.to_string()
         } else if session.migration_obstacle.is_empty() {
-            "it has not been migrated; run `mcp-v8 admin engines move` once all nodes are upgraded"
+            "it has not been migrated; run `mcp-v8 admin engines move --carry-values` once all nodes are upgraded"
                 .to_owned()
         } else {
             session.migration_obstacle

@@ -35,7 +35,8 @@
  * @property {string} name
  * @property {"const" | "let" | "var" | "property"} binding
  * @property {Property} property
- * @property {string[]} [holder] The path of the built-in that has the property, if that is not the global object.
+ * @property {string[]} [holder] The path of the built-in that has the property, if that is not the global object. It can start with a module.
+ * @property {boolean} [isOptional] Whether the runtime or a package may have set it. Then its value in the new heap stays.
  */
 
 /**
@@ -44,7 +45,8 @@
  * @property {Variable[]} variables
  * @property {string[]} hiddenProperties Properties of the global object that a declaration hides.
  * @property {[string, string][]} earlierAbsences
- * @property {string[]} history The code of the runs that contain the text of a function.
+ * @property {string[]} history The code of the runs that may have defined the functions.
+ * @property {boolean} isHistoryComplete
  * @property {any} leftovers
  * @property {any} packages
  */

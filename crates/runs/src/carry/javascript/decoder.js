@@ -5,6 +5,7 @@
 import { CONFIGURABLE, DEFAULT_FLAGS, ENUMERABLE, VALUES_DIRECTORY, WRITABLE } from "./common.js";
 import { importOptions, isObject, ownValue, primitiveExports, sourceOf } from "./common.js";
 import { Definer, Undefinable } from "./definitions.js";
+import { matchShape } from "./shapes.js";
 
 /** @param {Encoded | undefined} encoded */
 export const positionOf = (encoded) => (Array.isArray(encoded) && typeof encoded[0] === "number" ? encoded[0] : undefined);
@@ -23,8 +24,8 @@ export class Decoder {
   failures = new Map();
   /** The functions that were defined again. @type {Function[]} */
   functions = [];
-  /** Whether code in the session's files has run. */
-  hasImportedFiles = false;
+  /** The specifiers of the session's files that were imported again. @type {Set<string>} */
+  importedFiles = new Set();
   /** @type {Definer | undefined} */
   definer;
   /** @type {any[]} */
@@ -69,8 +70,8 @@ export class Decoder {
     for (const [position, node] of this.#deferred) {
       if (node.origin) await this.#resolveExport(position, node, node.origin);
     }
-    const sources = new Set([...this.#deferred.values()].flatMap(({ kind, data }) => (kind === "function" ? [data.source] : [])));
-    this.definer = new Definer([...sources], this.#manifest.history, this.#primitiveVariables(), this.#evaluate);
+    const sources = [...this.#deferred.values()].flatMap(({ kind, data }) => (kind === "function" ? [data.source] : []));
+    this.definer = new Definer(sources, this.#manifest, this.#primitiveVariables(), this.#evaluate);
     for (const position of this.#deferred.keys()) this.#resolve(position);
     this.#spreadFailures(references);
     for (const [position, node] of this.#nodes()) {
@@ -174,7 +175,7 @@ export class Decoder {
 
   /** @param {number} position @param {ValueNode} node @param {Origin} origin */
   async #resolveExport(position, node, { loader, specifier, path }) {
-    this.hasImportedFiles ||= /^(\.|\/|file:)/.test(specifier);
+    if (/^(\.|\/|file:)/.test(specifier)) this.importedFiles.add(specifier);
     let value;
     try {
       if (loader === "import") value = await import(specifier, importOptions(specifier));
@@ -190,12 +191,14 @@ export class Decoder {
     this.#deferred.delete(position);
     this.#values[position] = value;
     if (kind !== "export") return;
-    const { type, name, primitives } = data;
+    const { type, name, primitives, shape } = data;
     // Engines may name their built-in functions differently.
     const isBuiltin = loader === "global" || require("node:module").isBuiltin(specifier);
     const isRenamed = name !== undefined && !isBuiltin && isObject(value) && String(ownValue(value, "name")) !== name;
     if (typeof value !== type || value === null || isRenamed) {
       this.failures.set(position, [`${place}, which is missing or fails to load`, false]);
+    } else if (shape && !matchShape(value, shape)) {
+      this.failures.set(position, [`${place}, which a plugin or a patch has changed since its import`, false]);
     } else if (primitives !== undefined && primitives !== primitiveExports(value)) {
       this.failures.set(position, [`the module \`${specifier}\`, whose exports differ after a new import`, false]);
     }

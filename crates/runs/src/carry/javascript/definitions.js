@@ -17,6 +17,9 @@ const STANDARD_NAME = /^([A-Z]\w*|undefined|console|globalThis|isNaN|isFinite|pa
 /** The definition cannot be repeated. The message is a noun phrase. */
 export class Undefinable extends Error {}
 
+/** @param {string} name */
+const mayBeClosure = (name) => new Undefinable(`a function that may be a closure over \`${name}\``);
+
 /** Stands for any variable while a class is defined, so that its static initializers affect nothing. @returns {any} */
 function inertValue() {
   // An arrow function could not be extended.
@@ -36,27 +39,48 @@ export class Definer {
   assumed = new Set();
   /** @type {Map<string, Dependencies>} */
   #inHistory = new Map();
-  #sources;
+  /** The number of functions that have each text. @type {Map<string, number>} */
+  #counts = new Map();
+  #isHistoryComplete;
   #variables;
   #evaluateAsSubmitted;
   #scopesOf = require("node:module")._functionScopes;
 
   /**
    * @param {string[]} sources The texts of all functions.
-   * @param {string[]} history
+   * @param {import("./common.js").Manifest} manifest
    * @param {Map<string, unknown>} variables The session's names, with the values of those that are not objects.
    * @param {(code: string) => any} evaluateAsSubmitted Only submitted code sees a declaration such as `const URL`.
    */
-  constructor(sources, history, variables, evaluateAsSubmitted) {
+  constructor(sources, { history, isHistoryComplete }, variables, evaluateAsSubmitted) {
     this.#evaluateAsSubmitted = evaluateAsSubmitted;
-    this.#sources = sources;
     this.#variables = variables;
+    this.#isHistoryComplete = isHistoryComplete;
+    for (const source of sources) this.#counts.set(source, (this.#counts.get(source) ?? 0) + 1);
+    for (const code of history) this.#search(code);
+    if (this.#inHistory.size === this.#counts.size) return;
     for (const code of history) {
-      const texts = sources.filter((source) => code.includes(source));
-      for (const [index, lists] of this.#scopesOf(code, ...texts).entries()) {
-        if (lists) this.#inHistory.set(texts[index], merged(lists, this.#inHistory.get(texts[index])));
+      try {
+        // The compiler writes a function as it did in the old engine.
+        this.#search(require("node:module").stripTypeScriptTypes(code, { mode: "transform" }));
+      } catch {
+        // The run had a syntax error.
       }
     }
+  }
+
+  /** @param {string} code */
+  #search(code) {
+    const texts = [...this.#counts.keys()].filter((source) => code.includes(source));
+    for (const [index, lists] of (texts.length > 0 ? this.#scopesOf(code, ...texts) : []).entries()) {
+      if (lists) this.#inHistory.set(texts[index], merged(lists, this.#inHistory.get(texts[index])));
+    }
+  }
+
+  /** Whether another function defines one with this text. @param {string} source */
+  #isNested(source) {
+    const others = [...this.#counts.keys()].filter((other) => other !== source && other.includes(source));
+    return others.some((other) => this.#scopesOf(`(${other}\n)`, source)[0] ?? this.#scopesOf(`({${other}\n})`, source)[0]);
   }
 
   /** @param {Definition} definition @returns {Function} */
@@ -68,6 +92,10 @@ export class Definer {
     const { globals, captured, traits } = merged(lists, this.#inHistory.get(source));
     if (captured.size > 0) throw new Undefinable(`a closure over \`${[...captured][0]}\``);
     if (traits.has("static-private")) throw new Undefinable("a class with private static fields");
+    // The history shows one function with this text. Another may be a closure from a module or from `eval`.
+    const own = [...globals].find((name) => this.#variables.has(name));
+    const hasTwin = this.#counts.get(source) !== 1 && !this.#isNested(source);
+    if (own !== undefined && hasTwin && !definition.isNamedByKey && !definition.isKnownTopLevel) throw mayBeClosure(own);
     const isAssumed = !this.#inHistory.has(source) && !definition.isKnownTopLevel && this.#assumeTopLevel(definition, globals);
 
     const directive = !isClass && (definition.isStrict ?? traits.has("strict")) ? '"use strict";' : "";
@@ -79,18 +107,18 @@ export class Definer {
   }
 
   /**
-   * V8 does not reveal a function's scope, and the run that defined this one is trimmed or was TypeScript. Throws on any
-   * sign of a closure. Returns whether a doubt remains.
+   * V8 does not reveal a function's scope, and no run has this one's text. Throws on any sign of a closure, unless
+   * trimmed runs can explain that. Returns whether a doubt remains.
    * @param {Definition} definition
    * @param {Set<string>} names
    */
   #assumeTopLevel({ source, isClass, isNamedByKey }, names) {
     const doubtful = [...names].filter((name) => this.#variables.has(name) || !STANDARD_NAME.test(name) || !(name in globalThis));
     const unknown = doubtful.find((name) => !this.#variables.has(name) && !(name in globalThis));
-    const isNested = this.#sources.some((other) => other !== source && other.includes(source));
+    const isSuspect = this.#isHistoryComplete || this.#isNested(source);
     const own = doubtful.find((name) => this.#variables.has(name));
-    const captured = unknown ?? (isNested ? doubtful[0] : undefined) ?? (isNamedByKey ? undefined : own);
-    if (captured !== undefined) throw new Undefinable(`a function that may be a closure over \`${captured}\``);
+    const captured = unknown ?? (isSuspect ? doubtful[0] : undefined) ?? (isNamedByKey ? undefined : own);
+    if (captured !== undefined) throw mayBeClosure(captured);
     if (isClass && !isNamedByKey) throw new Undefinable("a class that no variable or module provides");
     return doubtful.length > 0;
   }

@@ -5,6 +5,8 @@
 import { CONFIGURABLE, DEFAULT_FLAGS, ENUMERABLE, VALUES_DIRECTORY, WRITABLE } from "./common.js";
 import { isObject, ownValue, primitiveExports, sourceOf } from "./common.js";
 import { isSessionFile } from "./origins.js";
+import { isNative } from "./patches.js";
+import { shapeOf } from "./shapes.js";
 
 const CHUNK_CHARS = 2 << 20;
 /** Listing the keys of a longer typed array would take more memory than the array. */
@@ -118,6 +120,7 @@ export class Encoder {
     if (typeof value === "symbol") return { kind: "symbol", data: { description: value.description, key: Symbol.keyFor(value) } };
     const opaque = OPAQUE_KINDS.find(([test]) => types[test](value));
     if (opaque) throw new Unfaithful(opaque[1]);
+    if (Reflect.get(JSON, "isRawJSON")(value)) throw new Unfaithful("raw JSON");
     const node = typeof value === "function" ? this.#describeFunction(value) : this.#describeObject(value);
     if (origin) node.origin = origin;
     return node;
@@ -129,6 +132,8 @@ export class Encoder {
     /** @type {ValueNode} */
     const node = { kind: "export", origin, data: { type: typeof value } };
     if (typeof value === "function") node.data.name = String(ownValue(value, "name"));
+    const isBuiltin = origin.loader === "global" || this.#realm.require("node:module").isBuiltin(origin.specifier);
+    if (!isBuiltin && isObject(value) && !types.isModuleNamespaceObject(value) && !types.isProxy(value)) node.data.shape = shapeOf(value);
     if (isSessionFile(origin) && types.isModuleNamespaceObject(value)) {
       node.data.primitives = primitiveExports(value);
       node.values = Object.values(value).filter(isObject).map((exported) => this.encode(exported));
@@ -139,7 +144,7 @@ export class Encoder {
   /** @param {Function} definition @returns {ValueNode} */
   #describeFunction(definition) {
     const source = sourceOf(definition);
-    if (/\{\s*\[native code\]\s*\}$/.test(source)) throw new Unfaithful("a bound or built-in function");
+    if (isNative(definition)) throw new Unfaithful("a bound or built-in function");
     this.sources.add(source);
     const name = ownValue(definition, "name");
     const isClass = /^class\b/.test(source) && Object.hasOwn(definition, "prototype");

@@ -6,6 +6,7 @@ import { MOVE_RECORD, VALUES_DIRECTORY, isObject, ownValue, sourceOf } from "./c
 import { Encoder } from "./encoder.js";
 import { readLeftovers, readPackages } from "./leftovers.js";
 import { OriginIndex } from "./origins.js";
+import { isInHistory, isNative, readPatches } from "./patches.js";
 
 /**
  * The session's context.
@@ -26,6 +27,7 @@ import { OriginIndex } from "./origins.js";
  * @property {Variable["binding"]} binding
  * @property {PropertyDescriptor} descriptor
  * @property {string[]} [holder]
+ * @property {boolean} [isOptional]
  */
 
 const IDENTIFIER = /^[$_\p{ID_Start}][$\p{ID_Continue}]*$/u;
@@ -74,30 +76,13 @@ function readProperty({ global }, name) {
 }
 
 /**
- * Finds the functions that the session has put on the language's built-ins, such as `BigInt.prototype.toJSON`.
- * @param {Realm} realm
+ * Packages keep their own state in globals, such as `__zod_globalConfig`, and set it up again when they are imported.
+ * @param {Binding} binding
  * @param {string[]} history
- * @returns {Binding[]}
+ * @param {boolean} isHistoryComplete
  */
-function readPatches({ global }, history) {
-  /** @type {Binding[]} */
-  const patches = [];
-  for (const name of Object.getOwnPropertyNames(globalThis).filter((name) => /^[A-Z]/.test(name))) {
-    for (const holder of [[name], [name, "prototype"]]) {
-      const find = (/** @type {any} */ root) => holder.reduce((value, key) => isObject(value) && ownValue(value, key), root);
-      const [theirs, pristine] = [global, globalThis].map(find);
-      for (const key of isObject(theirs) && isObject(pristine) ? Object.getOwnPropertyNames(theirs) : []) {
-        const descriptor = /** @type {PropertyDescriptor} */ (Object.getOwnPropertyDescriptor(theirs, key));
-        const definition = descriptor.value ?? descriptor.get;
-        const text = typeof definition === "function" ? sourceOf(definition) : "[native code]";
-        if (!text.includes("[native code]") && (!Object.hasOwn(pristine, key) || history.some((code) => code.includes(text)))) {
-          patches.push({ name: key, binding: "property", descriptor, holder });
-        }
-      }
-    }
-  }
-  return patches;
-}
+const belongsToPackage = ({ name, binding }, history, isHistoryComplete) =>
+  binding === "property" && (name.startsWith("__") || name === "module") && !(isHistoryComplete && history.some((code) => code.includes(`.${name}`)));
 
 /**
  * @param {{ load: Realm["load"], run: Realm["run"], createRequire: (path: string) => any }} session
@@ -117,13 +102,23 @@ export async function extract({ load, run, createRequire }, { names, history, is
   const present = names.filter((name) => !record?.isTombstone(Object.getOwnPropertyDescriptor(global, name)));
   const lexicalNames = new Set(present.filter((name) => isLexical(realm, name)));
   const bindings = present.flatMap((name) => (lexicalNames.has(name) ? readLexical : readProperty)(realm, name));
-  const patches = readPatches(realm, history);
+  for (const binding of bindings) binding.isOptional = belongsToPackage(binding, history, isHistoryComplete);
+  const ownNames = names.filter((name) => !lexicalNames.has(name));
+  const patches = readPatches(realm, history, ownNames);
+  // This script serializes some arrays and objects of the session's context.
+  for (const holder of [run("[]"), run("{}")]) Reflect.deleteProperty(Object.getPrototypeOf(holder), "toJSON");
   const values = bindings.map(({ descriptor }) => descriptor.value);
   const leftovers = readLeftovers(realm);
   const packages = readPackages(realm);
 
   const origins = new OriginIndex(realm, patches.map(({ descriptor }) => descriptor.value ?? descriptor.get));
-  origins.addGlobals(new Set(names.filter((name) => !lexicalNames.has(name))));
+  origins.addGlobals(new Set(ownNames));
+  // A wrapper's original is no longer in its place, but has that place's name.
+  const replacements = [...patches, ...bindings.filter(({ binding }) => binding === "property")];
+  for (const value of values.filter((value) => typeof value === "function" && !isInHistory(value, history))) {
+    const places = replacements.filter(({ name, descriptor }) => name === ownValue(value, "name") && descriptor.value !== value);
+    if (places.length === 1 && (isHistoryComplete || isNative(value))) origins.addOriginal(value, [...(places[0].holder ?? []), places[0].name]);
+  }
   await origins.addModule("require", "node:sqlite");
   await origins.addImportsOf(history);
   if (!isHistoryComplete || record) await origins.addLikelyModules(packages.asked.map(([key]) => key), values);
@@ -134,19 +129,29 @@ export async function extract({ load, run, createRequire }, { names, history, is
   for (const value of values.filter((value) => isObject(value) && !realm.types.isProxy(value))) {
     if (typeof value === "function" ? /^class\b/.test(sourceOf(value)) : "searchParams" in value) encoder.encode(value);
   }
-  const variables = [...bindings, ...patches].map(({ name, binding, descriptor, holder }) => ({
-    name, binding, holder, property: encoder.encodeProperty(name, descriptor),
+  const variables = [...bindings, ...patches].map(({ descriptor, ...variable }) => ({
+    ...variable, property: encoder.encodeProperty(variable.name, descriptor),
   }));
+  for (const key of Object.getOwnPropertySymbols(global)) {
+    const name = Symbol.keyFor(key);
+    if (!name || !history.some((code) => code.includes("Symbol.for") && code.includes(name)) || name.startsWith("mcp-v8")) continue;
+    const property = encoder.encodeProperty(key, Object.getOwnPropertyDescriptor(global, key) ?? {});
+    variables.push({ name: `Symbol.for(${JSON.stringify(name)})`, binding: "property", holder: ["globalThis"], property });
+  }
   encoder.writeNodes();
 
   const sources = [...encoder.sources];
+  const definingRuns = history.filter((code) => sources.some((source) => code.includes(source)));
+  // The text of a function from TypeScript is in no run.
+  const areAllFound = sources.every((source) => definingRuns.some((code) => code.includes(source)));
   /** @type {Manifest} */
   const manifest = {
     chunkCount: encoder.chunkCount,
     variables,
     hiddenProperties: [...lexicalNames].filter((name) => Object.hasOwn(global, name)),
     earlierAbsences: earlierAbsences.filter(([name]) => !present.includes(name)),
-    history: history.filter((code) => sources.some((source) => code.includes(source))),
+    history: areAllFound ? definingRuns : history,
+    isHistoryComplete,
     leftovers,
     packages,
   };

@@ -6,6 +6,18 @@ import { walk } from "./common.js";
 const FOREIGN_PATH = /^\/(packages|mnt|dev|proc)$/;
 const LISTED_PATH = /^\/(workspace|tmp)(\/|$)/;
 
+/** The lowest free descriptor is used first, so a session rarely has a higher one. */
+const DESCRIPTORS_CHECKED = 64;
+
+/** @param {any} fs @param {number} descriptor */
+function isOpen(fs, descriptor) {
+  try {
+    return Boolean(fs.fstatSync(descriptor));
+  } catch {
+    return false;
+  }
+}
+
 /** @param {import("./extract.js").Realm} realm */
 export function readLeftovers({ fs, require }) {
   const process = require("node:process");
@@ -19,6 +31,7 @@ export function readLeftovers({ fs, require }) {
     const entry = { path };
     const isListed = LISTED_PATH.test(path);
     if (status.isSymbolicLink()) {
+      entry.linkModifiedMs = status.mtimeMs;
       if (!isListed) entry.target = fs.readlinkSync(path);
     } else if (status.isFile() && status.nlink > 1 && firstLinks.has(status.ino)) {
       entry.sameAs = firstLinks.get(status.ino);
@@ -29,10 +42,11 @@ export function readLeftovers({ fs, require }) {
         Object.assign(entry, { isDirectory: status.isDirectory(), mode: status.mode & 0o7777, modifiedMs: status.mtimeMs });
       }
     }
-    entries.push(entry);
+    if (Object.keys(entry).length > 1) entries.push(entry);
     return true;
   });
-  return { entries, directory: process.cwd(), environment: Object.entries(process.env), umask: process.umask() };
+  const descriptors = Array.from({ length: DESCRIPTORS_CHECKED }, (_, index) => index + 3).filter((descriptor) => isOpen(fs, descriptor));
+  return { entries, descriptors, directory: process.cwd(), environment: Object.entries(process.env), umask: process.umask() };
 }
 
 /**

@@ -46,6 +46,12 @@ export class OriginIndex {
     this.#add(names.map((name) => [ownValue(global, name), { ...root, path: [name] }]));
   }
 
+  /** Adds a built-in that the session has replaced. @param {unknown} value @param {string[]} path */
+  addOriginal(value, path) {
+    const isModule = path[0].startsWith("node:");
+    this.#add([[value, isModule ? { loader: "require", specifier: path[0], path: path.slice(1) } : { loader: "global", specifier: "", path }]]);
+  }
+
   /** @param {string[]} history */
   async addImportsOf(history) {
     for (const code of history) {

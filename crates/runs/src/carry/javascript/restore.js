@@ -8,6 +8,7 @@ import { Decoder, positionsOfProperty } from "./decoder.js";
 /** The global through which the last run gets the values. The session's declarations cannot shadow it. */
 const HANDOVER = "move\u00b7values";
 const NAMED_FUNCTIONS_MAX = 10;
+const SESSION_DIRECTORIES = ["/workspace", "/tmp"];
 
 const fs = require("node:fs");
 
@@ -36,11 +37,24 @@ function completeFiles(entries) {
   }
 }
 
-/** Removes what the imports have created, and the scripts. @param {any[]} entries */
-function finishFiles(entries) {
+function listFiles() {
+  /** @type {Set<string>} */
+  const paths = new Set();
+  for (const top of SESSION_DIRECTORIES) walk(fs, top, (path) => Boolean(paths.add(path)));
+  return paths;
+}
+
+/** Makes a variable's stale descriptor fail, instead of reaching a file that is opened later. @param {number[]} descriptors */
+function reserveDescriptors(descriptors) {
+  const opened = [];
+  while ((opened.at(-1) ?? 0) < (descriptors.at(-1) ?? 0)) opened.push(fs.openSync("/"));
+  for (const descriptor of opened.filter((descriptor) => !descriptors.includes(descriptor))) fs.closeSync(descriptor);
+}
+
+/** Removes what the imports have created, and the scripts. @param {any[]} entries @param {Set<string>} paths */
+function finishFiles(entries, paths) {
   completeFiles(entries);
-  const paths = new Set(entries.map(({ path }) => path));
-  for (const top of ["/workspace", "/tmp"]) {
+  for (const top of SESSION_DIRECTORIES) {
     walk(fs, top, (path) => {
       if (!paths.has(path)) fs.rmSync(path, { recursive: true });
       return paths.has(path);
@@ -52,7 +66,8 @@ function finishFiles(entries) {
     }
   }
   fs.rmSync(MOVE_DIRECTORY, { recursive: true });
-  for (const { path, mode, modifiedMs } of entries) {
+  for (const { path, mode, modifiedMs, linkModifiedMs } of entries) {
+    if (linkModifiedMs !== undefined) fs.lutimesSync(path, new Date(linkModifiedMs), new Date(linkModifiedMs));
     if (mode === undefined) continue;
     fs.chmodSync(path, mode);
     fs.utimesSync(path, new Date(modifiedMs), new Date(modifiedMs));
@@ -89,7 +104,7 @@ function placeTombstones(absences, functions) {
 }
 
 /** @param {Manifest} manifest @param {Decoder} decoder @returns {string[]} */
-function remarksOn({ packages }, { definer, functions }) {
+function remarksOn({ packages, leftovers }, { definer, functions, importedFiles }) {
   const remarks = [];
   const assumed = new Set(functions.filter((definition) => definer?.assumed.has(definition)).map(({ name }) => name || "(anonymous)"));
   if (assumed.size > 0) {
@@ -98,6 +113,9 @@ function remarksOn({ packages }, { definer, functions }) {
   }
   const changed = packages.entries.filter((/** @type {any} */ entry) => entry.isChanged).map((/** @type {any} */ entry) => entry.id);
   if (changed.length > 0) remarks.push(`Changes to the files of these packages are undone: ${changed.join(", ")}`);
+  const modules = [...importedFiles].filter((specifier) => !specifier.endsWith(".json"));
+  if (modules.length > 0) remarks.push(`The private variables of these modules have their initial values: ${modules.join(", ")}`);
+  if (leftovers.descriptors.length > 0) remarks.push("The files that JavaScript had open are closed");
   return remarks;
 }
 
@@ -105,9 +123,11 @@ function remarksOn({ packages }, { definer, functions }) {
 export async function restore(evaluate) {
   /** @type {Manifest} */
   const manifest = JSON.parse(fs.readFileSync(`${VALUES_DIRECTORY}/manifest`, "utf8"));
-  const { entries, directory, environment, umask } = manifest.leftovers;
+  const { entries, descriptors, directory, environment, umask } = manifest.leftovers;
   installPackages(manifest.packages);
   completeFiles(entries);
+  const paths = listFiles();
+  reserveDescriptors(descriptors);
   Object.assign(process.env, Object.fromEntries(environment));
   const hidden = manifest.hiddenProperties.filter((name) => !Object.hasOwn(globalThis, name));
   const decoder = new Decoder(manifest, evaluate);
@@ -119,39 +139,42 @@ export async function restore(evaluate) {
   /** @type {[Variable, any, PropertyDescriptor][]} */
   const carried = [];
   for (const variable of manifest.variables) {
-    const { name, holder: path = [], property } = variable;
-    const holder = path.reduce(ownValue, /** @type {any} */ (globalThis));
+    const { name, holder: path = [], property, isOptional } = variable;
+    const holder = path[0]?.startsWith("node:") ? require(path[0]) : path.reduce(ownValue, /** @type {any} */ (globalThis));
+    if (isOptional && (name in holder || name === "module")) continue;
     const failure = positionsOfProperty(property).map((position) => decoder.failures.get(position)).find(Boolean);
     if (failure === undefined) {
       carried.push([variable, holder, decoder.descriptorOf(property)]);
-    } else if (path.length === 0 || !Object.hasOwn(holder, name)) {
+    } else if (path.length > 0 || !isOptional) {
       const reason = `it ${failure[1] ? "needs" : "is"} ${failure[0]}`;
       absent.push([[...path, name].join("."), reason]);
       if (path.length === 0) absences.set(name, reason);
     }
   }
   const declared = carried.filter(([{ binding }]) => binding !== "property");
+  /** @type {[object, PropertyKey, PropertyDescriptor][]} */
+  const properties = carried
+    .filter(([{ binding }]) => binding === "property")
+    .map(([{ property }, holder, descriptor]) => [holder, decoder.decode(property[0]), Object.setPrototypeOf(descriptor, null)]);
   const remarks = remarksOn(manifest, decoder);
   const { defineProperty, deleteProperty } = Reflect;
   const global = globalThis;
   const functions = decoder.functions.filter((definition) => !decoder.definer?.assumed.has(definition));
   const finish = () => {
     deleteProperty(global, HANDOVER);
-    finishFiles(entries);
+    finishFiles(entries, paths);
     process.umask(umask);
     if (fs.existsSync(directory)) process.chdir(directory);
     placeTombstones(absences, functions);
     // Last, because these may replace built-ins.
-    for (const [{ name, binding }, holder, descriptor] of carried) {
-      if (binding === "property") defineProperty(holder, name, descriptor);
-    }
+    for (let index = 0; index < properties.length; index++) defineProperty(...properties[index]);
   };
   defineProperty(global, HANDOVER, { value: { values: declared.map(([, , { value }]) => value), finish }, configurable: true });
   const declarations = declared.map(([{ binding, name }], index) => `${binding} ${name} = ${HANDOVER}.values[${index}];\n`);
   return {
     absent,
     remarks,
-    has_imported_files: decoder.hasImportedFiles,
+    has_imported_files: decoder.importedFiles.size > 0,
     declarations: `// Declares the variables that the session had in its previous engine.\n${declarations.join("")}${HANDOVER}.finish();`,
   };
 }

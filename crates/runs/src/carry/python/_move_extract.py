@@ -1,8 +1,12 @@
 """Runs in a discarded fork of the old heap, and writes the session's Python values to files."""
 
+import abc
+import builtins
+import io
 import json
 import os
 import pickle
+import posix
 import site
 import sys
 import types
@@ -27,6 +31,8 @@ INTERPRETER_NAMES = {
 # JavaScript shares the first three, and the others belong to the interpreter.
 FOREIGN_DIRECTORIES = {"/workspace", "/tmp", "/mnt", "/packages", "/lib", "/usr", "/dev", "/proc", "/etc", "/bin"}
 
+DATA_TYPES = (int, float, str, bytes, list, dict, set, tuple)
+
 # The names of all entries but variables have a space.
 Entries = dict[str, object]
 
@@ -43,14 +49,14 @@ def _variables() -> Entries:
     }
 
 
-def _private_files() -> Iterator[tuple[str, bytes | None]]:
-    for directory, children, names in os.walk("/"):
-        children[:] = [child for child in children if os.path.join(directory, child) not in FOREIGN_DIRECTORIES and child[0] != "."]
-        yield directory, None
-        for path in (os.path.join(directory, name) for name in names):
-            if os.path.isfile(path):
-                with open(path, "rb") as file:
-                    yield path, file.read()
+def _private_files(directory: str = "/") -> Iterator[tuple[str, bytes | None]]:
+    yield directory, None
+    for entry in posix.scandir(directory):
+        if entry.is_file(follow_symlinks=False):
+            with io.FileIO(entry.path) as file:
+                yield entry.path, file.read()
+        elif entry.is_dir(follow_symlinks=False) and entry.path not in FOREIGN_DIRECTORIES and entry.name != ".cache":
+            yield from _private_files(entry.path)
 
 
 def _settings() -> Entries:
@@ -66,15 +72,36 @@ def _settings() -> Entries:
     return settings
 
 
+def _is_data(name: str, value: object) -> bool:
+    is_code = isinstance(value, types.ModuleType) or callable(value) or hasattr(type(value), "__get__")
+    return not is_code and not name.startswith(("__", "_abc_"))
+
+
 def _module_data(modules: set[str]) -> Entries:
-    """The variables of the session's own modules, which a new import would reset."""
+    """The variables and class attributes of the session's own modules, which a new import would reset."""
+    entries: Entries = {}
+    for module in sorted(modules):
+        for name, value in vars(sys.modules[module]).items() if rebuild.is_session_module(sys.modules.get(module)) else ():
+            if _is_data(name, value):
+                entries[f"module {module} {name}"] = value
+            elif type(value) in (type, abc.ABCMeta) and value.__module__ == module:
+                entries |= {f"module {module} {name} {key}": item for key, item in vars(value).items() if _is_data(key, item)}
+    return entries
+
+
+def _added_builtins() -> Entries:
     return {
-        f"module {module} {name}": value
-        for module in sorted(modules)
-        if rebuild.is_session_module(sys.modules.get(module))
-        for name, value in vars(sys.modules[module]).items()
-        if not name.startswith("__") and not isinstance(value, types.ModuleType) and not callable(value)
+        f"builtin {name}": value
+        for name, value in vars(builtins).items()
+        if not name.startswith("_") and (type(value) in DATA_TYPES or getattr(value, "__module__", None) == "__main__")
     }
+
+
+def _search_path() -> list[tuple[str, bool]]:
+    """The entries that are not the interpreter's, and whether each precedes those."""
+    entries = [entry for entry in vars(sys)["path"] if isinstance(entry, str)]
+    first = next((index for index, entry in enumerate(entries) if entry.startswith("/lib/")), 0)
+    return [(entry, index < first) for index, entry in enumerate(entries) if not entry.startswith("/lib/") and entry]
 
 
 def _distributions() -> dict[str, tuple[str, str]]:
@@ -101,6 +128,7 @@ class _Writer:
         self.failures = dict(exclusions["variables"])
         self.names: list[str] = []
         self.modules: set[str] = set()
+        self.emptied_caches: set[str] = set()
         self._missing_modules = exclusions["modules"]
         self._databases: dict[int, str] = {}
 
@@ -115,6 +143,7 @@ class _Writer:
         with open(f"{rebuild.DIRECTORY}/values", "wb") as file:
             pickler = SessionPickler(file, self._missing_modules, self._save_database)
             self.modules = pickler.modules
+            self.emptied_caches = pickler.emptied_caches
             if not all(self._try(pickler, name, value) for name, value in entries.items()):
                 return False
             module_data = _module_data(self.modules)
@@ -143,7 +172,7 @@ class _Writer:
                 cursor = connection.cursor()
                 cursor.row_factory = None
                 if not cursor.execute("PRAGMA database_list").fetchone()[2]:
-                    name = f"moved-python-{sum(entry.endswith('.sqlite') for entry in os.listdir(rebuild.DIRECTORY)) + 1}.sqlite"
+                    name = f"moved-python-{sum(entry.endswith('.sqlite') for entry in posix.listdir(rebuild.DIRECTORY)) + 1}.sqlite"
                     # Python opens transactions implicitly, and nobody has a reason to commit to memory.
                     connection.commit()
                     with open(f"{rebuild.DIRECTORY}/{name}", "wb") as file:
@@ -163,19 +192,20 @@ def extract(request: str) -> str:
     # The last cell is this script.
     sources = dict(list(cells.sources.items())[:-1])
     writer = _Writer(json.loads(request))
-    writer.write(variables | _settings())
+    writer.write(variables | _added_builtins() | _settings())
     manifest = {
         "names": writer.names,
         "failures": writer.failures,
         "earlier_absences": {name: hint for name, hint in vars(cells).get("absent_variables", {}).items() if name not in variables},
         "modules": sorted(writer.modules),
+        "emptied_caches": sorted(writer.emptied_caches),
         "submodules": _submodules(variables),
         "distributions": _distributions(),
         "sources": sources,
         # The imports depend on these.
         "settings": {
             "environment": dict(os.environ),
-            "path": [entry for entry in vars(sys)["path"] if isinstance(entry, str) and not entry.startswith("/lib/")],
+            "path": _search_path(),
             "directory": os.getcwd(),
         },
     }

@@ -14,7 +14,6 @@ from typing import Any, NoReturn
 
 DIRECTORY = "/tmp/.mcp-v8-move/python"
 SESSION_DIRECTORIES = ("/workspace/", "/tmp/")
-HEAP_TYPE_FLAG = 1 << 9
 IMMUTABLE_TYPE_FLAG = 1 << 8
 
 
@@ -147,6 +146,24 @@ def make_instance(base: Any, owner: type, arguments: tuple[object, ...]) -> obje
     return base.__new__(owner, *arguments)
 
 
+def fill_instance(instance: Any, state: tuple[Any, Any, dict[str, object], dict[Any, object]]) -> None:
+    """Uses none of the class's own methods, which have had their effect on these contents already."""
+    base, contents, attributes, fields = state
+    if contents is not None:
+        base.__init__(instance, *contents[0])
+        for item in contents[1]:
+            base.__setitem__(instance, *item)
+    if attributes:
+        object.__getattribute__(instance, "__dict__").update(attributes)
+    for (owner, name), value in fields.items():
+        vars(owner)[name].__set__(instance, value)
+
+
+def fill_logger(logger: Any, state: dict[str, object]) -> None:
+    vars(logger).update(state)
+    logger.setLevel(state["level"])
+
+
 def make_type_variable(name: str, constraints: tuple[object, ...], options: dict[str, Any]) -> object:
     return vars(typing)["TypeVar"](name, *constraints, **options)
 
@@ -156,6 +173,7 @@ def make_mapping_proxy(mapping: dict[object, object]) -> object:
 
 
 def make_view(root: Any, dtype: object, offset: int, shape: tuple[int, ...], strides: tuple[int, ...], is_writable: bool) -> object:
-    view = sys.modules["numpy"].ndarray(shape, dtype, root.ravel("K").view("u1"), offset, strides)
+    memory = root if isinstance(root, bytearray) else root.ravel("K").view("u1")
+    view = sys.modules["numpy"].ndarray(shape, dtype, memory, offset, strides)
     view.flags.writeable = is_writable and view.flags.writeable
     return view

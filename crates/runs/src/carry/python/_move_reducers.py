@@ -1,6 +1,7 @@
 """Extends pickle to what a session defines itself, and refuses what pickle would change silently."""
 
 import abc
+import collections
 import enum
 import functools
 import importlib.util
@@ -11,12 +12,16 @@ import sys
 import types
 import typing
 from collections.abc import Callable
+from contextlib import suppress
 from typing import IO, Any
 
 import _move_rebuild as rebuild
 
 Reduction = tuple[Any, ...]
 
+PROTOCOL = 5
+# Their classes add no state to an instance.
+MIXIN_MODULES = ("abc", "typing", "collections.abc")
 RUNTIME_MODULES = ("_mcp_v8", "pyodide", "_pyodide")
 NUMPY_VIEWS = "_mcp_v8.numpy_view"
 # The runtime replaces functions in these modules, and `types` has the classes that have no name of their own.
@@ -41,7 +46,7 @@ class Call:
     """Is loaded as the result of a call."""
 
     def __init__(self, function: Callable[..., object], *arguments: object) -> None:
-        self.reduction = function, arguments
+        self.reduction: Reduction = function, arguments
 
     def __reduce__(self) -> Reduction:
         return self.reduction
@@ -68,9 +73,11 @@ def _annotations_of(definition: object) -> dict[str, object]:
 
 class SessionPickler(pickle.Pickler):
     def __init__(self, file: IO[bytes], missing_modules: dict[str, str], save_database: Callable[[Any], str]) -> None:
-        super().__init__(file, protocol=5)
+        super().__init__(file, protocol=PROTOCOL)
         # The modules that loading will import.
         self.modules: set[str] = set()
+        # The functions whose cached results are dropped, because the cache cannot be read.
+        self.emptied_caches: set[str] = set()
         self._missing_modules = missing_modules
         self._save_database = save_database
         self._names: dict[str, dict[int, str]] = {}
@@ -125,6 +132,8 @@ class SessionPickler(pickle.Pickler):
             return _reduce_class(value)
         if isinstance(value, types.BuiltinFunctionType):
             return NotImplemented
+        if value.cache_info().currsize > 0:
+            self.emptied_caches.add(value.__name__)
         return rebuild.make_cached, (value.__wrapped__, value.cache_parameters())
 
     def _reduce_function(self, function: types.FunctionType) -> Reduction:
@@ -158,14 +167,11 @@ class SessionPickler(pickle.Pickler):
             return rebuild.attribute_of, place
         if description := self._describe_handle(value):
             raise UnfaithfulError(description, value)
-        if isinstance(value, BaseException) and not _is_importable(kind):
-            # Pickle would call the constructor with other arguments than it takes.
-            base = next(base for base in kind.__mro__ if not base.__flags__ & rebuild.HEAP_TYPE_FLAG)
-            if not issubclass(base, OSError):
-                return rebuild.make_instance, (base, kind, value.args), vars(value)
+        if module == "logging" and isinstance(value, sys.modules["logging"].Logger):
+            return _reduce_logger(value)
         if module.partition(".")[0] == "pandas" and _shares_blocks(value):
-            return rebuild.identity, (value.copy(deep=True),)
-        return NotImplemented
+            return _with_attributes(value, (rebuild.identity, (value.copy(deep=True),)))
+        return _reduce_own_instance(value) or _with_attributes(value, None)
 
     def _describe_handle(self, value: object) -> str | None:
         kind = type(value)
@@ -188,6 +194,10 @@ class SessionPickler(pickle.Pickler):
         root = array
         while isinstance(root.base, numpy.ndarray):
             root = root.base
+        memory = root.base.obj if isinstance(root.base, memoryview) else root.base
+        if isinstance(memory, bytearray) and id(memory) in self._variables and array.size > 0:
+            offset = array.__array_interface__["data"][0] - numpy.frombuffer(memory, "u1").__array_interface__["data"][0]
+            return rebuild.make_view, (memory, array.dtype, offset, array.shape, array.strides, array.flags.writeable)
         if root is array or array.size == 0:
             return NotImplemented
         if type(root) is not numpy.ndarray or root.dtype.hasobject or not (root.flags.c_contiguous or root.flags.f_contiguous):
@@ -196,6 +206,84 @@ class SessionPickler(pickle.Pickler):
             return NotImplemented
         offset = array.__array_interface__["data"][0] - root.__array_interface__["data"][0]
         return rebuild.make_view, (root, array.dtype, offset, array.shape, array.strides, array.flags.writeable)
+
+
+def _is_own(owner: type) -> bool:
+    """Whether the session's cells or files have defined a class."""
+    return owner.__module__ == "__main__" or rebuild.is_session_module(sys.modules.get(owner.__module__))
+
+
+def _fields_of(value: object) -> dict[tuple[type, str], object]:
+    """The values of the slots that the session's classes declare, and an exception's causes."""
+    fields: dict[tuple[type, str], object] = {}
+    for owner in filter(_is_own, type(value).__mro__):
+        for name, slot in vars(owner).items():
+            if isinstance(slot, types.MemberDescriptorType):
+                with suppress(AttributeError):
+                    fields[owner, name] = slot.__get__(value)
+    if isinstance(value, BaseException):
+        fields |= {(BaseException, name): getattr(value, name) for name in ("args", "__cause__", "__context__", "__suppress_context__")}
+    return fields
+
+
+def _reduce_own_instance(value: Any) -> Reduction | None:
+    """Pickle would run the class's `__new__`, `__init__` or `__setitem__` again, and obey a `__getstate__` that omits fields."""
+    classes = type(value).__mro__
+    own = list(filter(_is_own, classes))
+    if not own or any(name in vars(owner) for owner in own for name in ("__setstate__", "__reduce__", "__reduce_ex__")):
+        return None
+    base: Any = next(owner for owner in classes if owner not in own and owner.__module__ not in MIXIN_MODULES)
+    arguments: tuple[object, ...] = ()
+    contents: tuple[tuple[object, ...], list[object]] | None = None
+    if base in (dict, collections.OrderedDict, collections.Counter, collections.defaultdict):
+        contents = ((value.default_factory,) if base is collections.defaultdict else ()), list(base.items(value))
+        base = dict if base is collections.Counter else base
+    elif base in (list, set, collections.deque):
+        contents = (list(base.__iter__(value)), *([value.maxlen] if base is collections.deque else [])), []
+    elif base in (tuple, str, bytes, int, float):
+        arguments = base.__getnewargs__(value)
+    elif base is not object and not (base.__module__ == "builtins" and _is_plain_error(base)):
+        return None
+    state = base, contents, _attributes_of(value), _fields_of(value)
+    return rebuild.make_instance, (base, type(value), arguments), state, None, None, rebuild.fill_instance
+
+
+def _is_plain_error(base: type) -> bool:
+    """Other exceptions have fields that only their constructor sets."""
+    return issubclass(base, BaseException) and base.__basicsize__ == BaseException.__basicsize__
+
+
+def _attributes_of(value: object) -> dict[str, object]:
+    try:
+        return dict(object.__getattribute__(value, "__dict__"))
+    except AttributeError:
+        return {}
+
+
+def _with_attributes(value: Any, reduction: Reduction | None) -> Any:
+    """Many classes pickle only their own state, and drop what a subclass or the session has added."""
+    kind = type(value)
+    attributes = _attributes_of(value)
+    if "_mgr" in attributes:
+        attributes = {name: item for name, item in attributes.items() if not name.startswith("_")}
+    elif kind.__reduce__ is object.__reduce__ or not (_is_own(kind) or kind is collections.Counter) or any(_is_own(owner) and {"__reduce__", "__reduce_ex__", "__setstate__"} & vars(owner).keys() for owner in kind.__mro__):
+        attributes = {}
+    fields = _fields_of(value) if isinstance(value, BaseException) else {}
+    if not attributes and not fields:
+        return reduction or NotImplemented
+    inner = Call(rebuild.identity)
+    create, *rest = reduction or value.__reduce_ex__(PROTOCOL)
+    # Pickle accepts `copyreg.__newobj__` only for an instance of the class.
+    inner.reduction = functools.partial(create), *rest
+    return rebuild.identity, (inner,), (None, None, attributes, fields), None, None, rebuild.fill_instance
+
+
+def _reduce_logger(logger: Any) -> Reduction:
+    """Pickle stores only a logger's name."""
+    if logger.handlers:
+        raise UnfaithfulError("a logger with handlers", logger)
+    state = {name: getattr(logger, name) for name in ("level", "propagate", "disabled", "filters")}
+    return *logger.__reduce__(), state, None, None, rebuild.fill_logger
 
 
 def _shares_blocks(value: Any) -> bool:

@@ -62,7 +62,8 @@ def _apply_setting(name: str, value: Any) -> None:
             sys.modules["time"].tzset()
     elif name == "path":
         search_path = vars(sys)["path"]
-        search_path += [entry for entry in value if entry not in search_path]
+        search_path[:0] = [entry for entry, is_first in value if is_first]
+        search_path += [entry for entry, _is_first in value if entry not in search_path]
     elif name == "files":
         for path, contents in value:
             if contents is None:
@@ -108,6 +109,8 @@ def _remarks(manifest: dict[str, Any]) -> list[str]:
         remarks.append(f"These Python packages have other versions: {', '.join(changed)}")
     if reset := [".".join(name.split()[1:]) for name in manifest["failures"] if " " in name]:
         remarks.append(f"These parts of modules have their initial values: {', '.join(reset)}")
+    if manifest["emptied_caches"]:
+        remarks.append(f"The caches of these functions are empty: {', '.join(manifest['emptied_caches'])}")
     return remarks
 
 
@@ -133,6 +136,10 @@ def restore() -> Report:
                 _apply_setting(setting, value)
             case ["module", module, attribute]:
                 setattr(sys.modules[module], attribute, value)
+            case ["module", module, owner, attribute]:
+                setattr(getattr(sys.modules[module], owner), attribute, value)
+            case ["builtin", attribute]:
+                setattr(builtins, attribute, value)
             case _:
                 namespace[name] = value
     absent = {name: reason for name, reason in manifest["failures"].items() if " " not in name}

@@ -1,12 +1,19 @@
 //! The gRPC service that streams a cluster backup to an operator.
 
+use std::time::Duration;
+
 use cluster::proto::backup_server::Backup;
-use cluster::proto::{SaveBackupReply, SaveBackupRequest};
+use cluster::proto::{OperationProgress, SaveBackupReply, SaveBackupRequest};
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use storage::BlobId;
 use stored_data::backup::{Backups, Error};
 use tonic::{Request, Response, Status};
+
+/// How long the stream is silent before the node checks whether it has progress to report.
+const PROGRESS_PERIOD: Duration = Duration::from_secs(1);
+
+type Replies = BoxStream<'static, Result<SaveBackupReply, Status>>;
 
 /// One node's implementation of the backup service.
 pub struct BackupService {
@@ -41,14 +48,48 @@ impl Backup for BackupService {
             .backups
             .save(have, allow_partial)
             .map(|chunk| match chunk {
-                Ok(data) => Ok(SaveBackupReply { data }),
+                Ok(data) => Ok(SaveBackupReply {
+                    data,
+                    progress: String::new(),
+                }),
                 Err(error) => {
                     tracing::warn!(%error, "backup failed before completion");
                     Err(failed(&error))
                 }
             });
-        Ok(Response::new(chunks.boxed()))
+        let backups = self.backups.clone();
+        Ok(Response::new(with_progress(chunks.boxed(), move || {
+            backups.operations()
+        })))
     }
+}
+
+/// Fills the pauses of a stream with replies that have no data, for as long as `operations` keeps changing. Clients of
+/// every release give up only when no reply arrives.
+fn with_progress(
+    replies: Replies,
+    operations: impl Fn() -> Vec<OperationProgress> + Send + Sync + 'static,
+) -> Replies {
+    let state = (replies, operations, Vec::new());
+    let filled = futures::stream::unfold(state, |(mut replies, operations, reported)| async move {
+        loop {
+            if let Ok(reply) = tokio::time::timeout(PROGRESS_PERIOD, replies.next()).await {
+                return Some((reply?, (replies, operations, reported)));
+            }
+            let current = operations();
+            if let Some(changed) = current
+                .iter()
+                .rfind(|operation| !reported.contains(*operation))
+            {
+                let reply = SaveBackupReply {
+                    progress: changed.to_string(),
+                    ..SaveBackupReply::default()
+                };
+                return Some((Ok(reply), (replies, operations, current)));
+            }
+        }
+    });
+    filled.boxed()
 }
 
 fn failed(error: &Error) -> Status {
@@ -59,5 +100,33 @@ fn failed(error: &Error) -> Status {
             Status::unavailable(error.to_string())
         }
         _ => Status::internal(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::{Instant, timeout};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_backup_reports_progress_until_that_stops() {
+        let started = Instant::now();
+        let operations = move || {
+            vec![OperationProgress {
+                name: "writing a snapshot".to_owned(),
+                done: started.elapsed().as_secs().min(200),
+                total: 500,
+                unit: "rows".to_owned(),
+            }]
+        };
+        let mut replies = with_progress(futures::stream::pending().boxed(), operations);
+        let mut last = SaveBackupReply::default();
+        while let Ok(reply) = timeout(Duration::from_secs(60), replies.next()).await {
+            last = reply.unwrap().unwrap();
+        }
+        assert_eq!(last.progress, "writing a snapshot: 200 of 500 rows");
+        assert!(last.data.is_empty());
+        assert_eq!(started.elapsed().as_secs(), 260);
     }
 }

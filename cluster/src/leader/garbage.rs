@@ -16,6 +16,39 @@ const LIMIT: u32 = 256;
 /// Maximum number of surplus tasks that one collection removes.
 const SURPLUS_MAX: u64 = 25_600;
 
+/// Maximum number of commands of each kind that are in flight. A node has at most 4,096 writes in flight, and each can
+/// add one item of a kind, so one round trip of the log can remove as many items as it adds.
+const COMMANDS_AT_ONCE_MAX: usize = 16;
+
+/// Adapts the number of concurrent commands to the backlog.
+///
+/// A command waits for the log like any other write. With one in flight, collection would be limited to 256 items per
+/// round trip, while the number of writes per round trip grows with the load.
+#[derive(Debug)]
+pub(crate) struct Pace {
+    commands: usize,
+}
+
+impl Default for Pace {
+    fn default() -> Self {
+        Self { commands: 1 }
+    }
+}
+
+impl Pace {
+    /// Returns the commands of the next round.
+    pub fn round(&self, due: &[Kind]) -> Vec<Kind> {
+        let copies = due.iter().map(|kind| vec![kind.clone(); self.commands]);
+        copies.flatten().collect()
+    }
+
+    /// Records how many items each command of a round has removed.
+    pub fn record(&mut self, removed: &[u32]) {
+        let full = removed.iter().filter(|count| **count >= LIMIT).count();
+        self.commands = (2 * full).clamp(1, COMMANDS_AT_ONCE_MAX);
+    }
+}
+
 /// Retention limits for data that is no longer in use.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Retention {
@@ -86,5 +119,31 @@ impl Retention {
             limit: LIMIT,
         });
         Ok(vec![oldest; surplus.div_ceil(LIMIT.into()) as usize])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn collection_keeps_up_with_all_writes_in_flight() {
+        let due = [Kind::CollectGarbage(CollectGarbage::default())];
+        let mut pace = Pace::default();
+        let mut backlog = 0;
+        let mut run_round = |added: u32| {
+            backlog += added;
+            let mut removed = Vec::new();
+            for _ in pace.round(&due) {
+                removed.push(backlog.min(LIMIT));
+                backlog -= backlog.min(LIMIT);
+            }
+            pace.record(&removed);
+            (backlog, removed.len())
+        };
+        let backlogs: Vec<_> = (0..100).map(|_| run_round(4096).0).collect();
+        assert_eq!(backlogs[99], backlogs[10], "the backlog must stop growing");
+        let idle: Vec<_> = (0..10).map(|_| run_round(0)).collect();
+        assert_eq!(idle[9], (0, 1));
     }
 }

@@ -7,23 +7,26 @@ use base::names::Name;
 use super::{Downtime, Liveness};
 use crate::proto::command::Kind;
 use crate::proto::{DeleteSession, SessionRecord};
-use crate::state::{Feature, PAGE_ROWS_MAX, StateReader, StoreError};
+use crate::state::{Feature, SessionScan, StateReader, StoreError};
 
 /// Nobody can use a session during an outage or in a backup, so a node that has just started waits for the session's
 /// idle timeout, but no longer than this.
 const STARTUP_GRACE_MAX: Duration = Duration::from_secs(3600);
 
-/// Scans all sessions, page by page, for those that have been idle for too long.
+/// Reads, page by page, the sessions that have been unused for too long.
 pub(crate) struct IdleSessions {
     idle: Duration,
-    /// The last session name on the previous page.
-    after: Option<Name>,
+    candidates: SessionScan,
 }
 
 impl IdleSessions {
-    /// Starts a scan for sessions that have been idle for longer than `idle`.
-    pub fn new(idle: Duration) -> Self {
-        Self { idle, after: None }
+    /// Starts a scan for sessions that have been idle for longer than `idle` at `now_ms`.
+    pub fn new(idle: Duration, now_ms: u64) -> Self {
+        let idle_ms = u64::try_from(idle.as_millis()).unwrap_or(u64::MAX);
+        Self {
+            idle,
+            candidates: SessionScan::last_used(0..=now_ms.saturating_sub(idle_ms)),
+        }
     }
 
     /// Scans the next page and returns delete commands for its idle sessions, or `None` when the scan is complete.
@@ -36,16 +39,14 @@ impl IdleSessions {
         liveness: &Liveness,
         now_ms: u64,
     ) -> Result<Option<Vec<Kind>>, StoreError> {
-        let page = state
-            .sessions(&Name::from_stored(""), self.after.as_ref(), PAGE_ROWS_MAX)
-            .await?;
-        let Some(last) = page.rows.last() else {
+        let Some(names) = self.candidates.next(state).await? else {
             return Ok(None);
         };
-        self.after = Some(Name::from_stored(&last.name));
         let mut due = Vec::new();
-        for session in page.rows {
-            due.extend(deletion(state, liveness, session, self.idle, now_ms).await?);
+        for name in names {
+            if let Some(session) = state.session_by_name(&name).await? {
+                due.extend(deletion(state, liveness, session, self.idle, now_ms).await?);
+            }
         }
         Ok(Some(due))
     }

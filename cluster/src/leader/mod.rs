@@ -8,7 +8,7 @@ pub(crate) mod schedules;
 mod tasks;
 
 pub(crate) use self::downtime::Downtime;
-pub(crate) use self::garbage::Retention;
+pub(crate) use self::garbage::{Pace, Retention};
 pub(crate) use self::idle::IdleSessions;
 pub(crate) use self::liveness::Liveness;
 pub use self::liveness::Load;

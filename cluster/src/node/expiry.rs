@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use base::clock::now_ms;
 use base::names::Writer;
+use futures::future::join_all;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
@@ -14,7 +15,7 @@ use super::member_loops::PROPOSAL_TIMEOUT;
 use crate::leader::{Downtime, IdleSessions};
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
-use crate::state::StoreError;
+use crate::state::{SessionScan, StoreError};
 
 /// Lower and upper bound on the interval between scans for `--session-idle-secs`.
 const IDLE_PERIOD_MIN: Duration = Duration::from_millis(200);
@@ -23,6 +24,8 @@ const IDLE_PERIOD_MAX: Duration = Duration::from_secs(3600);
 const EXPIRY_PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The pause is at least this multiple of the time spent on exempt sessions, which the next check reads again.
 const EXPIRY_PAUSE_FACTOR: u32 = 4;
+/// The number of deletions in flight. One at a time would be slower than clients can create sessions.
+const DELETIONS_AT_ONCE: usize = 64;
 
 /// On the leader, deletes sessions whose own idle timeout has passed.
 pub(super) async fn expiry_loop(core: Arc<Core>) {
@@ -50,21 +53,39 @@ async fn expire_sessions(
 ) -> Result<Duration, StoreError> {
     let now_ms = core.clocks.expiry_time_ms();
     let mut skipping = Duration::ZERO;
-    for name in core.state.expired_sessions(now_ms).await? {
-        if !member.leader.is_local() {
-            break;
-        }
-        let started = Instant::now();
-        match IdleSessions::expire(&core.state, &core.liveness, &name, uptime, now_ms).await? {
-            Some(command) => {
-                if delete(core, command).await.is_none() {
-                    break;
+    let mut expired = SessionScan::expired(now_ms);
+    while let Some(names) = expired.next(&core.state).await? {
+        for batch in names.chunks(DELETIONS_AT_ONCE) {
+            let mut due = Vec::new();
+            for name in batch {
+                let started = Instant::now();
+                match IdleSessions::expire(&core.state, &core.liveness, name, uptime, now_ms)
+                    .await?
+                {
+                    Some(command) => due.push(command),
+                    None => skipping += started.elapsed(),
                 }
             }
-            None => skipping += started.elapsed(),
+            if !member.leader.is_local() || delete_all(core, &due).await.is_none() {
+                return Ok(skipping);
+            }
         }
     }
     Ok(skipping)
+}
+
+async fn delete_all(core: &Core, commands: &[Kind]) -> Option<()> {
+    for batch in commands.chunks(DELETIONS_AT_ONCE) {
+        let deletions: Vec<_> = batch
+            .iter()
+            .map(|command| delete(core, command.clone()))
+            .collect();
+        join_all(deletions)
+            .await
+            .into_iter()
+            .collect::<Option<()>>()?;
+    }
+    Some(())
 }
 
 /// Proposes a deletion. Returns `None` if the cluster accepts no writes now, so that the next deletion would fail too.
@@ -113,16 +134,14 @@ pub(super) async fn idle_loop(core: Arc<Core>, idle: Duration) {
 }
 
 async fn scan(core: &Core, member: &MemberParts, idle: Duration) -> Result<(), StoreError> {
-    let mut sessions = IdleSessions::new(idle);
+    let mut sessions = IdleSessions::new(idle, core.clocks.expiry_time_ms());
     while member.leader.is_local() {
         let now_ms = core.clocks.expiry_time_ms();
         let Some(due) = sessions.due(&core.state, &core.liveness, now_ms).await? else {
             break;
         };
-        for command in due {
-            if delete(core, command).await.is_none() {
-                return Ok(());
-            }
+        if delete_all(core, &due).await.is_none() {
+            return Ok(());
         }
     }
     Ok(())

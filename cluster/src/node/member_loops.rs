@@ -58,6 +58,10 @@ pub(super) fn spawn_all(core: &Arc<Core>) {
     core.spawn("tasks", task_loop(Arc::clone(core)));
     core.spawn("schedules", rewind_loop(Arc::clone(core)));
     core.spawn("garbage", garbage_loop(Arc::clone(core)));
+    core.spawn(
+        "indexes",
+        super::disk::indexes::index_loop(Arc::clone(core)),
+    );
     core.spawn("expiry", expiry_loop(Arc::clone(core)));
     if let Some(idle) = core.options.session_idle {
         core.spawn("idle", idle_loop(Arc::clone(core), idle));
@@ -261,6 +265,7 @@ async fn garbage_loop(core: Arc<Core>) {
     // A single node leads at once. Data that expired while it was down, or in a backup, stays readable for one period.
     beat.reset();
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut pace = crate::leader::Pace::default();
     loop {
         beat.tick().await;
         let mut rounds = 0;
@@ -283,20 +288,14 @@ async fn garbage_loop(core: Arc<Core>) {
             if due.is_empty() {
                 break;
             }
-            let mut has_removed = false;
-            for kind in due {
-                match core
-                    .propose(kind, Writer::default(), Instant::now() + PROPOSAL_TIMEOUT)
-                    .await
-                {
-                    Ok(committed) => {
-                        has_removed |= matches!(committed.reply.outcome, Some(Outcome::Expired(expired)) if expired.count > 0);
-                    }
-                    Err(error) => tracing::warn!(%error, "garbage collection failed; will retry"),
-                }
+            let mut proposals = Vec::new();
+            for kind in pace.round(&due) {
+                proposals.push(remove_garbage(&core, kind));
             }
+            let removed = futures::future::join_all(proposals).await;
+            pace.record(&removed);
             // What an import has pinned stays due.
-            if !has_removed {
+            if removed.iter().all(|count| *count == 0) {
                 break;
             }
             rounds += 1;
@@ -310,6 +309,19 @@ async fn garbage_loop(core: Arc<Core>) {
                 Ok(commands) => propose_all(&core, commands).await,
                 Err(error) => tracing::warn!(%error, "cannot scan the finished tasks"),
             }
+        }
+    }
+}
+
+/// Returns the number of items that the command has removed.
+async fn remove_garbage(core: &Core, kind: Kind) -> u32 {
+    let proposed = core.propose(kind, Writer::default(), Instant::now() + PROPOSAL_TIMEOUT);
+    match proposed.await.map(|committed| committed.reply.outcome) {
+        Ok(Some(Outcome::Expired(expired))) => expired.count,
+        Ok(_) => 0,
+        Err(error) => {
+            tracing::warn!(%error, "garbage collection failed; will retry");
+            0
         }
     }
 }

@@ -272,10 +272,11 @@ where
             .map_err(refused)?;
         let snapshot = Snapshot {
             meta,
-            snapshot: file,
+            snapshot: file.clone(),
         };
-        let installed = raft.install_full_snapshot(vote, snapshot).await;
-        let response = installed.map_err(stopped)?;
+        let install = raft.install_full_snapshot(vote, snapshot);
+        let installed = snapshot_receive::await_install(|| file.rows_read(), install).await;
+        let response = installed.map_err(refused)?.map_err(stopped)?;
         Ok(Response::new(SnapshotReply {
             vote: Some(response.vote.into()),
         }))

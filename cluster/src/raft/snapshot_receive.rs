@@ -16,6 +16,9 @@ use crate::proto::snapshot_chunk::Part;
 use crate::proto::{SnapshotBegin, SnapshotChunk};
 use crate::state::{SnapshotFile, SnapshotWriter};
 
+/// How long an installation may read no row. It also waits for a compaction to end, and syncs the new database.
+const INSTALL_STALL_TIMEOUT: Duration = Duration::from_secs(600);
+
 /// Receiving a snapshot failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReceiveError {
@@ -25,6 +28,9 @@ pub enum ReceiveError {
         /// How long the receiver waited for the next chunk.
         waited: Duration,
     },
+    /// The installation stopped making progress.
+    #[error("the snapshot's installation made no progress for {INSTALL_STALL_TIMEOUT:?}")]
+    Stalled,
     /// The connection failed.
     #[error("the snapshot stream failed: {0}")]
     Broken(Box<Status>),
@@ -59,7 +65,7 @@ pub enum ReceiveError {
 impl From<&ReceiveError> for Status {
     fn from(error: &ReceiveError) -> Self {
         let code = match error {
-            ReceiveError::Idle { .. } => Code::DeadlineExceeded,
+            ReceiveError::Idle { .. } | ReceiveError::Stalled => Code::DeadlineExceeded,
             ReceiveError::Broken(_) => Code::Aborted,
             ReceiveError::Cut { .. } | ReceiveError::WrongDigest => Code::DataLoss,
             ReceiveError::TooLong { .. } | ReceiveError::OutOfOrder | ReceiveError::Begin(_) => {
@@ -93,6 +99,22 @@ pub(super) async fn begin(
     match next(chunks, idle).await? {
         Some(Part::Begin(begin)) => Ok(begin),
         _ => Err(ReceiveError::OutOfOrder),
+    }
+}
+
+/// Waits for an installation for as long as the result of `rows_read` keeps changing.
+pub(super) async fn await_install<T>(
+    rows_read: impl Fn() -> u64,
+    install: impl Future<Output = T>,
+) -> Result<T, ReceiveError> {
+    let mut install = std::pin::pin!(install);
+    loop {
+        let before = rows_read();
+        match timeout(INSTALL_STALL_TIMEOUT, &mut install).await {
+            Ok(result) => return Ok(result),
+            Err(_) if rows_read() == before => return Err(ReceiveError::Stalled),
+            Err(_) => {}
+        }
     }
 }
 
@@ -172,4 +194,29 @@ fn write(
         received: writer.size(),
         announced,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_installation_times_out_only_without_progress() {
+        let started = Instant::now();
+        let slow = await_install(
+            || started.elapsed().as_secs(),
+            sleep(20 * INSTALL_STALL_TIMEOUT),
+        );
+        assert!(slow.await.is_ok());
+
+        let started = Instant::now();
+        let stuck = await_install(
+            || started.elapsed().as_secs().min(5),
+            std::future::pending::<()>(),
+        );
+        assert!(matches!(stuck.await, Err(ReceiveError::Stalled)));
+        assert_eq!(started.elapsed(), 2 * INSTALL_STALL_TIMEOUT);
+    }
 }

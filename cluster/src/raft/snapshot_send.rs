@@ -24,10 +24,6 @@ use crate::types::{TypeConfig, Vote};
 /// Size of a chunk, in bytes.
 pub(super) const CHUNK_BYTES: usize = 1 << 20;
 
-/// How long to wait for the receiver to install the snapshot, which may be many gigabytes. The connection detects a
-/// dead receiver independently of this timeout.
-const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
-
 /// Why a snapshot was not sent completely.
 enum FeedError {
     /// The receiver replied early or disconnected. The result of the call determines the outcome.
@@ -64,10 +60,12 @@ pub(super) async fn send(
             fed = feed => Ok(fed),
         }
     };
-    let (reply, waited) = match fed {
-        Err(reply) => (Ok(reply), idle),
-        Ok(Ok(())) => (timeout(INSTALL_TIMEOUT, call).await, INSTALL_TIMEOUT),
-        Ok(Err(FeedError::Unwanted)) => (timeout(idle, call).await, idle),
+    let reply = match fed {
+        Err(reply) => Ok(reply),
+        // Only the receiver sees the installation's progress, and replies if that stops. The connection detects a dead
+        // receiver.
+        Ok(Ok(())) => Ok(call.await),
+        Ok(Err(FeedError::Unwanted)) => timeout(idle, call).await,
         Ok(Err(FeedError::Idle)) => return Err(network.timeout(action, idle).into()),
         Ok(Err(FeedError::Read(error))) => {
             tracing::error!(%error, "cannot read the snapshot file");
@@ -76,7 +74,7 @@ pub(super) async fn send(
             return Err(Unreachable::new(&error).into());
         }
     };
-    let reply = reply.map_err(|_| RPCError::from(network.timeout(action, waited)))?;
+    let reply = reply.map_err(|_| RPCError::from(network.timeout(action, idle)))?;
     if reply
         .as_ref()
         .is_err_and(|status| matches!(status.code(), Code::DataLoss | Code::InvalidArgument))

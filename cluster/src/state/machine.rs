@@ -16,7 +16,6 @@ use super::history_events::HistoryEvents;
 use super::options::StateOptions;
 use super::reader::{Shared, StateReader, read_erasures};
 use super::row_watchers::RowWatchers;
-use super::session_index::SessionChanges;
 use super::snapshot::{self, SnapshotReader};
 use super::snapshot_file::SnapshotFile;
 use super::snapshots::Snapshot;
@@ -62,8 +61,7 @@ impl StateMachine {
             scheduling: watch::Sender::new(()),
             watchers: RowWatchers::new(),
             history: HistoryEvents::new(),
-            session_index: Arc::default(),
-            session_changes: SessionChanges::default(),
+            index_builder: Arc::default(),
             blob_changes: BlobChanges::default(),
             history_sizes: Arc::default(),
             waiting,
@@ -136,7 +134,6 @@ impl StateMachine {
             shared.refresh_templates()?;
             shared.refresh_engines()?;
             shared.waiting.replace(TaskQueue::load(&shared.store)?);
-            shared.session_changes.invalidate();
             shared.blob_changes.invalidate();
             shared.erasures.send_replace(read_erasures(&shared.store)?);
             shared.applied.send_replace(shared.store.applied());
@@ -169,7 +166,6 @@ impl Shared {
             self.refresh_templates()?;
         }
         let affects_scheduling = self.waiting.change(&touched.tasks)?;
-        self.session_changes.record(&touched.sessions);
         self.blob_changes.record(&touched.blobs);
         if touched.erasures {
             self.erasures.send_replace(read_erasures(&self.store)?);
@@ -208,14 +204,7 @@ impl Shared {
     fn take_snapshot(&self, needed_bytes: u64) -> Result<Snapshot, StoreError> {
         let snapshots = self.store.snapshots();
         snapshots.require_free_space(needed_bytes)?;
-        let paused = self.store.pause()?;
-        let snapshot = Snapshot {
-            snapshot: snapshot::write(&paused, snapshots)?,
-            meta: SnapshotMeta {
-                last_log_id: paused.header.last_applied,
-                last_membership: paused.header.membership,
-            },
-        };
+        let snapshot = snapshot::write(&self.store)?;
         snapshots.set_current(snapshot.clone())?;
         Ok(snapshot)
     }

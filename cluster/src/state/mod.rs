@@ -4,7 +4,8 @@
 //! log position, plus later changes in memory. openraft drives `machine`, and all other code reads through `reader`.
 //! `callers` indexes the API keys, `snapshot` defines the transfer format of a whole state, and `task_queue` tracks which
 //! tasks run next. `row_watchers` wakes the readers that wait for one task or agent. `command_policy` classifies
-//! every command, and `erasure` defines what an erasure covers.
+//! every command, and `erasure` defines what an erasure covers. `index` defines the local indexes, and `progress` lists
+//! the long operations.
 
 mod apply;
 mod blob_changes;
@@ -15,13 +16,15 @@ mod engine_index;
 mod erasure;
 mod hash;
 mod history_events;
+mod index;
 mod level;
 mod machine;
 mod options;
+mod progress;
 mod raft_impl;
 mod reader;
 mod row_watchers;
-mod session_index;
+mod session_record;
 mod snapshot;
 mod snapshot_file;
 mod snapshots;
@@ -45,14 +48,17 @@ pub use self::command_policy::{Archiving, CommandPolicy, LowDisk};
 pub use self::engine_index::EngineIndex;
 pub use self::hash::{MalformedHash, StateHash};
 pub use self::history_events::InlineCommit;
+pub use self::index::keys::TaskTerm;
 pub(crate) use self::level::preferred_features;
 pub use self::level::{Feature, LEVEL};
 pub use self::machine::{SnapshotBuilder, StateMachine};
 pub use self::options::StateOptions;
+pub use self::progress::Operation;
 pub use self::reader::{
-    ErasurePlan, LiveTask, OpenApproval, PAGE_ROWS_MAX, Page, PurgePlan, PurgeScope, StateReader,
+    EngineCounts, ErasurePlan, HeapHolders, LiveTask, OpenApproval, PAGE_ROWS_MAX, Page, PurgePlan,
+    PurgeScope, SessionMatch, SessionScan, SessionSearch, StateReader,
 };
-pub use self::session_index::{SessionMatch, SessionSearch};
+pub use self::snapshot::SnapshotBlobs;
 pub(crate) use self::snapshot::read_snapshot;
 pub use self::snapshot_file::{SnapshotFile, SnapshotWriter};
 pub(crate) use self::store::RowVerdict;

@@ -13,13 +13,15 @@
 
 use std::fs::File;
 use std::io::{BufReader, Read as _};
+use std::sync::Arc;
 
 use prost::Message as _;
 
 use super::hash::StateHash;
+use super::progress::Operation;
 use super::snapshot_file::{SnapshotFile, SnapshotWriter};
-use super::snapshots::Snapshots;
-use super::store::{Header, PausedState, SnapshotFault, StoreError};
+use super::snapshots::Snapshot;
+use super::store::{Header, SnapshotFault, StateView, Store, StoreError};
 use super::table::Table;
 use crate::proto;
 use crate::types::SnapshotMeta;
@@ -33,8 +35,17 @@ const ROW_BYTES_MAX: u32 = 1 << 20;
 /// Size of each write to the file, in bytes.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// Writes a snapshot of the paused state. Fails with `NoRoom` or `NoInodes` if the disk has too little free space.
-pub(super) fn write(paused: &PausedState, into: &Snapshots) -> Result<SnapshotFile, StoreError> {
+/// Writes a snapshot of the current state. Fails with `NoRoom` or `NoInodes` if the disk has too little free space.
+pub(super) fn write(store: &Arc<Store>) -> Result<Snapshot, StoreError> {
+    let into = store.snapshots();
+    let view = store.view()?;
+    let meta = SnapshotMeta {
+        last_log_id: view.header.last_applied,
+        last_membership: view.header.membership.clone(),
+    };
+    let operation = store
+        .operations
+        .start("writing a snapshot", view.header.rows(), "rows");
     let mut writer = SnapshotWriter::create(into.path()).map_err(|error| {
         if base::files::is_out_of_space(&error) {
             StoreError::NoInodes
@@ -42,7 +53,7 @@ pub(super) fn write(paused: &PausedState, into: &Snapshots) -> Result<SnapshotFi
             error.into()
         }
     })?;
-    write_parts(paused, |part| {
+    write_parts(view, &operation, |part| {
         // Never fill the disk: the log needs the remaining space.
         into.require_free_space(part.len() as u64)?;
         Ok(writer.write(part)?)
@@ -54,17 +65,21 @@ pub(super) fn write(paused: &PausedState, into: &Snapshots) -> Result<SnapshotFi
         },
         error => error,
     })?;
-    Ok(writer.finish()?)
+    Ok(Snapshot {
+        meta,
+        snapshot: writer.finish()?,
+    })
 }
 
 fn write_parts(
-    paused: &PausedState,
+    mut view: StateView,
+    operation: &Operation,
     mut write: impl FnMut(&[u8]) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
     let header = proto::SnapshotHeader {
-        last_applied: paused.header.last_applied.as_ref().map(Into::into),
-        membership: Some((&paused.header.membership).into()),
-        rows: paused.header.counts.values().sum(),
+        last_applied: view.header.last_applied.as_ref().map(Into::into),
+        membership: Some((&view.header.membership).into()),
+        rows: view.header.counts.values().sum(),
     }
     .encode_to_vec();
     let mut chunk = Vec::with_capacity(CHUNK_BYTES + (64 << 10));
@@ -72,7 +87,8 @@ fn write_parts(
     chunk.extend_from_slice(&VERSION.to_le_bytes());
     put_length(&mut chunk, header.len());
     chunk.extend_from_slice(&header);
-    for row in paused.rows() {
+    for row in &mut view {
+        operation.advance(1);
         let (key, value) = row?;
         put_length(&mut chunk, key.len());
         put_length(&mut chunk, value.len());
@@ -84,7 +100,7 @@ fn write_parts(
         }
     }
     put_length(&mut chunk, 0);
-    chunk.extend_from_slice(&paused.header.hash.to_bytes());
+    chunk.extend_from_slice(&view.header.hash.to_bytes());
     write(&chunk)
 }
 
@@ -111,6 +127,61 @@ pub fn read_snapshot(
     Ok((meta.last_log_id.map_or(0, |it| it.index), hash, blobs))
 }
 
+/// Reads the blob records of a snapshot, in hash order, without holding them all in memory.
+pub struct SnapshotBlobs {
+    reader: SnapshotReader,
+    count: u64,
+    remaining: u64,
+}
+
+impl SnapshotBlobs {
+    /// Verifies a whole snapshot, and counts its rows in `operation`. Blocks on disk I/O.
+    ///
+    /// # Errors
+    /// Fails if the snapshot is corrupt or cannot be read.
+    pub fn open(file: &SnapshotFile, operation: &Operation) -> Result<Self, StoreError> {
+        let mut reader = SnapshotReader::open(file)?;
+        reader.meta()?;
+        let mut hash = StateHash::default();
+        let mut count = 0;
+        while let Some((key, value)) = reader.next_row()? {
+            hash.add(&key, &value);
+            count += u64::from(Table::of(&key) == Some(Table::Blobs));
+            operation.advance(1);
+        }
+        reader.check_hash(hash)?;
+        let mut reader = SnapshotReader::open(file)?;
+        reader.meta()?;
+        Ok(Self {
+            reader,
+            count,
+            remaining: count,
+        })
+    }
+
+    /// Returns the number of all blob records.
+    pub fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Reads up to `limit` more records. Blocks on disk I/O.
+    ///
+    /// # Errors
+    /// Fails if the snapshot is corrupt or cannot be read.
+    pub fn read(&mut self, limit: usize) -> Result<Vec<proto::BlobRecord>, StoreError> {
+        let mut records = Vec::new();
+        while self.remaining > 0 && records.len() < limit {
+            let (key, value) = self.reader.next_row()?.ok_or(SnapshotFault::Length)?;
+            if Table::of(&key) == Some(Table::Blobs) {
+                let record = proto::BlobRecord::decode(&value[..]);
+                records.push(record.map_err(|source| StoreError::malformed(&key, source))?);
+                self.remaining -= 1;
+            }
+        }
+        Ok(records)
+    }
+}
+
 /// A key and its value.
 type Row = (Vec<u8>, Vec<u8>);
 
@@ -118,6 +189,9 @@ type Row = (Vec<u8>, Vec<u8>);
 pub(super) struct SnapshotReader {
     file: BufReader<File>,
     last_key: Vec<u8>,
+    /// The number of rows, once the header has been read.
+    rows: u64,
+    source: SnapshotFile,
 }
 
 impl SnapshotReader {
@@ -127,6 +201,8 @@ impl SnapshotReader {
         Ok(Self {
             file,
             last_key: Vec::new(),
+            rows: 0,
+            source: snapshot.clone(),
         })
     }
 
@@ -152,12 +228,18 @@ impl SnapshotReader {
         let bytes = self.bytes(HEADER_BYTES_MAX, SnapshotFault::Length)?;
         let message = proto::SnapshotHeader::decode(&bytes[..]);
         let message = message.map_err(|_| SnapshotFault::Header)?;
+        self.rows = message.rows;
         let last_log_id = message.last_applied.map(TryInto::try_into).transpose()?;
         let membership = message.membership.map(TryInto::try_into).transpose()?;
         Ok(SnapshotMeta {
             last_log_id,
             last_membership: membership.unwrap_or_default(),
         })
+    }
+
+    /// Returns the number of rows that the header announces.
+    pub fn rows(&self) -> u64 {
+        self.rows
     }
 
     /// Reads the next row, or returns `None` after the last one.
@@ -176,6 +258,7 @@ impl SnapshotReader {
             return Err(SnapshotFault::Row.into());
         }
         self.last_key.clone_from(&key);
+        self.source.count_read_row();
         Ok(Some((key, value)))
     }
 

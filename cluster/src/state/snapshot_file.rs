@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use base::ids::RandomId;
 use sha2::{Digest as _, Sha256};
@@ -23,6 +23,7 @@ struct Inner {
     digest: [u8; 32],
     kept: AtomicBool,
     is_suspect: AtomicBool,
+    rows_read: AtomicU64,
 }
 
 impl Drop for Inner {
@@ -48,6 +49,7 @@ impl SnapshotFile {
             digest: parse_digest(digits)?,
             kept: AtomicBool::new(false),
             is_suspect: AtomicBool::new(false),
+            rows_read: AtomicU64::new(0),
         })))
     }
 
@@ -64,6 +66,15 @@ impl SnapshotFile {
     /// Returns whether the file was marked as suspect since the last call.
     pub(crate) fn take_suspicion(&self) -> bool {
         self.0.is_suspect.swap(false, Ordering::Relaxed)
+    }
+
+    pub(super) fn count_read_row(&self) {
+        self.0.rows_read.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns how many rows have been read from the file, which shows the progress of its installation.
+    pub(crate) fn rows_read(&self) -> u64 {
+        self.0.rows_read.load(Ordering::Relaxed)
     }
 
     /// Returns the file size in bytes.
@@ -164,6 +175,7 @@ impl SnapshotWriter {
             digest: digest.into(),
             kept: AtomicBool::new(false),
             is_suspect: AtomicBool::new(false),
+            rows_read: AtomicU64::new(0),
         })))
     }
 }

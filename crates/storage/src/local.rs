@@ -210,13 +210,23 @@ impl LocalBlobs {
     /// # Errors
     /// Fails if a directory cannot be read.
     pub fn list_blocking(&self) -> Result<Vec<StoredBlob>, BlobError> {
+        self.list_matching(None)
+    }
+
+    fn list_matching(&self, shard: Option<u8>) -> Result<Vec<StoredBlob>, BlobError> {
         let mut found = self
             .earlier
             .as_deref()
-            .map_or(Ok(Vec::new()), Self::list_blocking)?;
+            .map_or(Ok(Vec::new()), |earlier| earlier.list_matching(shard))?;
+        let wanted = shard.map(|shard| format!("{shard:02x}"));
         let entries = fs::read_dir(&self.directory).map_err(at(&self.directory))?;
         for entry in entries
             .flatten()
+            .filter(|entry| {
+                wanted
+                    .as_ref()
+                    .is_none_or(|name| entry.file_name() == name.as_str())
+            })
             .filter(|entry| entry.file_name().len() == 2 && entry.path().is_dir())
         {
             let path = entry.path();
@@ -286,18 +296,18 @@ impl LocalBlobs {
         Ok(true)
     }
 
-    /// Lists the blobs that have a file, including a quarantined one.
+    /// Lists the blobs that have a quarantined file.
     ///
     /// # Errors
     /// Fails if a directory cannot be read.
-    pub fn list_with_damaged_blocking(&self) -> Result<BTreeSet<BlobId>, BlobError> {
-        let mut ids: BTreeSet<_> = self.list_blocking()?.iter().map(|blob| blob.id).collect();
+    pub fn list_damaged_blocking(&self) -> Result<BTreeSet<BlobId>, BlobError> {
+        let mut ids = BTreeSet::new();
         for entry in fs::read_dir(&self.damaged).map_err(at(&self.damaged))? {
             let name = entry.map_err(at(&self.damaged))?.file_name();
             ids.extend(name.to_str().and_then(|name| name.parse::<BlobId>().ok()));
         }
         if let Some(earlier) = &self.earlier {
-            ids.extend(earlier.list_with_damaged_blocking()?);
+            ids.extend(earlier.list_damaged_blocking()?);
         }
         Ok(ids)
     }
@@ -374,6 +384,13 @@ impl BlobStore for Arc<LocalBlobs> {
     async fn list(&self) -> Result<Vec<StoredBlob>, BlobError> {
         let local = Self::clone(self);
         spawn_blocking(move || local.list_blocking())
+            .await
+            .expect("listing blobs does not panic")
+    }
+
+    async fn list_shard(&self, shard: u8) -> Result<Vec<StoredBlob>, BlobError> {
+        let local = Self::clone(self);
+        spawn_blocking(move || local.list_matching(Some(shard)))
             .await
             .expect("listing blobs does not panic")
     }
@@ -477,15 +494,17 @@ mod tests {
         fs::write(blobs.path(&ids[1]), b"damaged").unwrap();
         blobs.get_blocking(&ids[1]).unwrap_err();
         assert_eq!(
-            blobs.list_with_damaged_blocking().unwrap(),
-            BTreeSet::from(ids)
+            blobs.list_damaged_blocking().unwrap(),
+            BTreeSet::from([ids[1]])
         );
         let mark = Instant::now();
         blobs.put_blocking(&ids[2], b"c").unwrap();
         assert_eq!(blobs.erase_blocking(&ids, mark).unwrap(), ids[..2]);
+        assert_eq!(blobs.list_damaged_blocking().unwrap(), BTreeSet::new());
+        let remaining = blobs.list_blocking().unwrap();
         assert_eq!(
-            blobs.list_with_damaged_blocking().unwrap(),
-            BTreeSet::from([ids[2]])
+            Vec::from_iter(remaining.iter().map(|blob| blob.id)),
+            [ids[2]]
         );
     }
 

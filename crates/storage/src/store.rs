@@ -27,6 +27,12 @@ pub trait BlobStore: Send + Sync {
 
     /// Lists all blobs in no particular order.
     fn list(&self) -> impl Future<Output = Result<Vec<StoredBlob>, BlobError>> + Send;
+
+    /// Lists the blobs whose id starts with the byte `shard`, in no particular order.
+    fn list_shard(
+        &self,
+        shard: u8,
+    ) -> impl Future<Output = Result<Vec<StoredBlob>, BlobError>> + Send;
 }
 
 /// A stored blob's metadata.

@@ -31,6 +31,14 @@ pub async fn blob_store(store: &impl BlobStore) {
     assert_eq!(got, Some(Bytes::new()), "an empty blob is a valid blob");
 
     let mut listed = store.list().await.expect("listed");
+    for shard in listed.iter().flat_map(|blob| [blob.id.0[0], !blob.id.0[0]]) {
+        let found = store.list_shard(shard).await.expect("list a shard");
+        assert!(found.iter().all(|blob| blob.id.0[0] == shard));
+        assert_eq!(
+            found.len(),
+            listed.iter().filter(|blob| blob.id.0[0] == shard).count()
+        );
+    }
     assert!(listed.iter().all(|one| one.age < Duration::from_secs(60)));
     listed.sort_by_key(|one| one.bytes);
     let found: Vec<_> = listed.iter().map(|one| (one.id, one.bytes)).collect();

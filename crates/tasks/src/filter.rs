@@ -2,9 +2,9 @@
 
 use base::names::Name;
 use cluster::proto::{TaskRecord, TaskState};
-use cluster::state::open_approvals;
+use cluster::state::{TaskTerm, open_approvals};
 
-use super::{Error, TaskFilter, progress, record};
+use super::{Error, TaskFilter, TaskStatus, progress, record};
 
 impl TaskFilter {
     pub(super) fn matches(&self, task: &TaskRecord) -> Result<bool, Error> {
@@ -32,11 +32,49 @@ impl TaskFilter {
                 .is_none_or(|text| contains_words(task, text)))
     }
 
+    /// The indexed properties that every match has, or none if the plain list of tasks serves as well. `owner` and
+    /// `session` are set if the list is limited to one owner.
+    pub(super) fn terms<'a>(
+        &'a self,
+        owner: Option<&'a str>,
+        session: Option<&'a Name>,
+    ) -> Vec<TaskTerm<'a>> {
+        let labels = self.labels.iter();
+        let mut terms: Vec<_> = labels
+            .map(|(name, value)| TaskTerm::Label(name, value))
+            .collect();
+        // An empty name selects the tasks without a session, which are not indexed as such.
+        if let Some(name) = self.session.as_ref().filter(|name| !name.is_empty()) {
+            terms.push(session.map_or(TaskTerm::SessionName(name), TaskTerm::Session));
+        }
+        terms.extend(self.parent.as_ref().map(|id| TaskTerm::Parent(id.as_str())));
+        terms.extend(self.status.map(|status| TaskTerm::State(state_of(status))));
+        if self.is_waiting == Some(true) {
+            terms.push(TaskTerm::State(TaskState::Running));
+        }
+        // Only `admin` has no list of its own.
+        let needs_owner = !terms.is_empty() || owner == Some("") && !self.groups_schedules;
+        terms.extend(owner.filter(|_| needs_owner).map(TaskTerm::Owner));
+        terms
+    }
+
     /// Whether no finished task can match.
     pub(super) fn excludes_finished(&self) -> bool {
         self.has_question
             || self.is_waiting == Some(true)
             || self.status.is_some_and(|status| !status.is_final())
+    }
+}
+
+fn state_of(status: TaskStatus) -> TaskState {
+    match status {
+        TaskStatus::Scheduled => TaskState::Scheduled,
+        TaskStatus::Queued => TaskState::Queued,
+        TaskStatus::Running => TaskState::Running,
+        TaskStatus::Succeeded => TaskState::Succeeded,
+        TaskStatus::Failed => TaskState::Failed,
+        TaskStatus::Cancelled => TaskState::Cancelled,
+        TaskStatus::Dead => TaskState::Dead,
     }
 }
 

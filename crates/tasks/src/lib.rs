@@ -303,6 +303,14 @@ impl Tasks {
         let state = self.inner.cluster.state();
         let mut tasks = Vec::new();
         let (mut cursor, mut looked_at) = (after, 0);
+        let scope = match caller.scope() {
+            Scope::One(owner) => Some(owner.record()),
+            Scope::All => None,
+        };
+        let session = scope
+            .zip(filter.session.as_ref())
+            .map(|(owner, name)| Name::new(owner, name));
+        let terms = filter.terms(scope, session.as_ref());
         loop {
             let from = cursor.as_ref().map(|at| (at.created_ms, &at.id[..]));
             let owner = match caller.scope() {
@@ -311,6 +319,7 @@ impl Tasks {
             };
             let batch = limit.max(100);
             let page = match owner {
+                _ if !terms.is_empty() => state.tasks_with(&terms, from, batch).await?,
                 _ if filter.groups_schedules => {
                     state.newest_top_level_tasks(owner, from, batch).await?
                 }

@@ -12,7 +12,7 @@ use common::error_code::ErrorCode;
 use common::util::hex;
 use runs::run::StoredReply;
 
-use super::{Error, StateConflict, Task, TaskId, Tasks, record};
+use super::{Error, StateConflict, Task, TaskId, Tasks};
 
 /// How long a cancel request waits for the task to finish. Most programs have nothing to clean up, so the caller
 /// usually sees the final state.
@@ -47,7 +47,7 @@ impl Tasks {
         task.map_err(Error::after_commit)
     }
 
-    /// Returns the unfinished durable programs, grouped by engine id in hex. Scans the records of all tasks.
+    /// Returns the unfinished durable programs, grouped by engine id in hex.
     ///
     /// # Errors
     /// Fails if the replicated state cannot be read.
@@ -57,24 +57,24 @@ impl Tasks {
             .cluster
             .linearizable(Caller::anonymous_admin().deadline())
             .await?;
-        let (mut found, mut after) = (BTreeMap::<_, Vec<_>>::new(), None);
-        loop {
-            let page = state.tasks(after.as_deref(), PAGE_ROWS_MAX).await?;
-            for task in &page.rows {
-                if let Some(program) = &task.program
-                    && !record::status(task)?.is_final()
-                {
-                    found
-                        .entry(hex::encode(&program.engine_id))
-                        .or_default()
-                        .push(TaskId::of_record(&task.id));
+        let mut found = BTreeMap::<_, Vec<_>>::new();
+        for engine in state.known_engines().all() {
+            let mut after = None;
+            loop {
+                let page = state
+                    .engine_programs(&engine.id, after.as_deref(), PAGE_ROWS_MAX)
+                    .await?;
+                for task in page.rows {
+                    let ids = found.entry(hex::encode(&engine.id)).or_default();
+                    ids.push(TaskId::of_record(&task.id));
+                    after = Some(task.id);
+                }
+                if !page.more {
+                    break;
                 }
             }
-            match page.rows.last() {
-                Some(last) if page.more => after = Some(last.id.clone()),
-                _ => return Ok(found),
-            }
         }
+        Ok(found)
     }
 
     /// Cancels the durable programs of a retired engine. Their steps are retained.

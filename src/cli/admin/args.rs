@@ -61,7 +61,7 @@ pub struct ConnectionArgs {
     /// Print JSON, like --output json
     #[arg(long, global = true)]
     json: bool,
-    /// Maximum time to wait for a change to take effect, in seconds
+    /// Maximum time to wait for a change to take effect, in seconds. It starts again whenever a long operation makes progress
     #[arg(long, value_name = "SECONDS", default_value_t = 60, global = true)]
     pub timeout_secs: u64,
 }

@@ -23,11 +23,12 @@ use super::args::OutputFormat;
 use super::connection::Connection;
 use super::error::{AdminError, RetryDecision, failure_message, is_audit_refusal, retry_decision};
 use super::location::BackupLocation;
+use super::patience::Patience;
 use super::print::print;
 use crate::cli::Exit;
 use crate::cli::progress::Progress;
 
-/// Maximum time to wait for the next chunk of a backup before giving up on the node.
+/// Maximum time to wait for the next chunk of a backup, or the next report of progress, before giving up on the node.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Serialize)]
@@ -250,10 +251,14 @@ async fn stream_backup<T>(
 }
 
 fn chunk_stream(chunks: tonic::Streaming<SaveBackupReply>) -> BackupChunks {
-    let chunks = futures::stream::unfold(Some(chunks), async |chunks| {
-        let mut chunks = chunks?;
+    let state = Some((chunks, Patience::new(CHUNK_TIMEOUT)));
+    let chunks = futures::stream::unfold(state, async |state| {
+        let (mut chunks, patience) = state?;
         match tokio::time::timeout(CHUNK_TIMEOUT, chunks.message()).await {
-            Ok(Ok(Some(chunk))) => Some((Ok(chunk.data), Some(chunks))),
+            Ok(Ok(Some(chunk))) => {
+                patience.observe(chunk.progress);
+                Some((Ok(chunk.data), Some((chunks, patience))))
+            }
             Ok(Ok(None)) => None,
             Ok(Err(status)) => Some((Err(SaveError::Node(status)), None)),
             Err(_) => Some((Err(SaveError::Node(stalled_status())), None)),

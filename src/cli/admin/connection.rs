@@ -12,12 +12,14 @@ use cluster::proto::admin_client::AdminClient;
 use cluster::proto::{AdminMember, NodeStatusReply, NodeStatusRequest, Target};
 use common::config::{CredentialSource, default_directory, is_own_directory};
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use tonic::{Code, Request, Response, Status};
 use wire::diagnosis::is_confirmed;
 
 use super::args::ConnectionArgs;
 use super::error::{AdminError, RetryDecision, failure_message, is_audit_refusal, retry_decision};
+use super::patience::{Patience, describe};
 
 /// The default address of a node's cluster port.
 const ENDPOINT: &str = "127.0.0.1:7000";
@@ -31,13 +33,17 @@ const HOPS_MAX: usize = 2;
 const PROBE_FAILURES_MAX: u32 = 5;
 /// Delay between retries and between polls.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Interval between requests for the progress of a long call.
+const PROGRESS_PERIOD: Duration = Duration::from_millis(500);
+/// A member that lacks at most this many entries is not catching up, but following the writes.
+const CAUGHT_UP_ENTRIES: u64 = 1000;
 /// How long a call retries silently before it reports what it is waiting for.
 const SILENT_WAIT: Duration = Duration::from_secs(1);
 
 /// A connection to the cluster through one or more endpoints.
 pub struct Connection {
     endpoints: Vec<(String, PeerChannel)>,
-    started: Instant,
+    patience: Patience,
     timeout: Duration,
 }
 
@@ -75,7 +81,7 @@ impl Connection {
         }
         Ok(Self {
             endpoints,
-            started: Instant::now(),
+            patience: Patience::new(Duration::from_secs(args.timeout_secs)),
             timeout: Duration::from_secs(args.timeout_secs),
         })
     }
@@ -84,7 +90,7 @@ impl Connection {
     pub fn renewed(&self) -> Self {
         Self {
             endpoints: self.endpoints.clone(),
-            started: Instant::now(),
+            patience: Patience::new(self.timeout),
             timeout: self.timeout,
         }
     }
@@ -100,7 +106,63 @@ impl Connection {
     }
 
     fn deadline(&self) -> Instant {
-        self.started + self.timeout
+        self.patience.deadline()
+    }
+
+    /// Restarts the time limit if `description` differs from the previous one, and shows it during a long wait.
+    pub fn observe_progress(&self, description: String) {
+        self.patience.observe(description);
+    }
+
+    /// Whether the time limit has passed since the last progress.
+    pub fn is_overdue(&self) -> bool {
+        Instant::now() >= self.deadline()
+    }
+
+    /// Counts it as progress if the long operations of any member advance.
+    pub async fn observe_operations(&self) {
+        let Ok(overview) = self.any_status().await else {
+            return;
+        };
+        let mut descriptions = Vec::new();
+        for member in overview.members.iter().filter(|member| member.alive) {
+            if let Some((_, status)) = self.first_status_of(&member.name).await
+                && !status.operations.is_empty()
+            {
+                descriptions.push(format!(
+                    "{} is {}",
+                    member.name,
+                    describe(&status.operations)
+                ));
+            }
+        }
+        self.observe_progress(descriptions.join("; "));
+    }
+
+    /// Counts it as progress if a member's long operations advance, or if it replays a part of the log that it lacks.
+    pub async fn observe_catch_up(&self, leader: &NodeStatusReply, name: &str) {
+        let Some((_, status)) = self.first_status_of(name).await else {
+            return;
+        };
+        if !status.operations.is_empty() {
+            self.observe_progress(format!("{name} is {}", describe(&status.operations)));
+        } else if status.applied_index + CAUGHT_UP_ENTRIES < leader.committed_index {
+            self.observe_progress(format!("{name} has applied entry {}", status.applied_index));
+        }
+    }
+
+    /// Completes at the deadline, which the long operations of `node` extend.
+    async fn wait_for_stall(&self, channel: &PeerChannel, node: &str) {
+        loop {
+            let left = self.deadline().saturating_duration_since(Instant::now());
+            tokio::time::sleep(left.clamp(RETRY_DELAY, PROGRESS_PERIOD)).await;
+            if let Ok(status) = self.status_of(channel.clone(), node).await {
+                self.observe_progress(describe(&status.operations));
+            }
+            if Instant::now() >= self.deadline() {
+                return;
+            }
+        }
     }
 
     /// Tries the call on each endpoint in turn, and retries transient failures until the deadline.
@@ -112,6 +174,26 @@ impl Connection {
     where
         Q: Clone,
     {
+        self.call_watching(None, request, call).await
+    }
+
+    /// Like [`Self::call`], for a call whose duration grows with the stored data. It times out only while the member
+    /// `node` shows no progress. An empty name means the endpoint itself.
+    pub async fn call_long<Q: Clone, R>(
+        &self,
+        node: &str,
+        request: Q,
+        call: impl AsyncFn(AdminClient<PeerChannel>, Request<Q>) -> Result<Response<R>, Status>,
+    ) -> Result<R, AdminError> {
+        self.call_watching(Some(node), request, call).await
+    }
+
+    async fn call_watching<Q: Clone, R>(
+        &self,
+        watched: Option<&str>,
+        request: Q,
+        call: impl AsyncFn(AdminClient<PeerChannel>, Request<Q>) -> Result<Response<R>, Status>,
+    ) -> Result<R, AdminError> {
         let mut may_have_run = false;
         // The last failure at an endpoint that is known to respond.
         let mut reported: Option<String> = None;
@@ -123,11 +205,21 @@ impl Connection {
             for (_, channel) in &self.endpoints {
                 let mut request = Request::new(request.clone());
                 let left = self.deadline().saturating_duration_since(Instant::now());
-                request.set_timeout(left.max(RETRY_DELAY));
-                let called = call(AdminClient::new(channel.clone()), request);
-                match tokio::time::timeout(left.max(RETRY_DELAY), called).await {
-                    Ok(Ok(reply)) => return Ok(reply.into_inner()),
-                    Ok(Err(status)) => match retry_decision(&status) {
+                let expired: BoxFuture<'_, ()> = match watched {
+                    Some(node) => Box::pin(self.wait_for_stall(channel, node)),
+                    None => {
+                        request.set_timeout(left.max(RETRY_DELAY));
+                        Box::pin(tokio::time::sleep(left.max(RETRY_DELAY)))
+                    }
+                };
+                let result = tokio::select! {
+                    biased;
+                    result = call(AdminClient::new(channel.clone()), request) => Some(result),
+                    () = expired => None,
+                };
+                match result {
+                    Some(Ok(reply)) => return Ok(reply.into_inner()),
+                    Some(Err(status)) => match retry_decision(&status) {
                         RetryDecision::Final(AdminError::Refused { message }) if may_have_run => {
                             return Err(AdminError::OutcomeUnknown { message });
                         }
@@ -143,7 +235,7 @@ impl Connection {
                             }
                         }
                     },
-                    Err(_) => {
+                    None => {
                         may_have_run = true;
                         last = Some("the request timed out".to_owned());
                     }

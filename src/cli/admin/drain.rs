@@ -1,5 +1,6 @@
 //! Takes a member out of service, and puts it back.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use cluster::proto::{
@@ -44,6 +45,14 @@ async fn wait_for_stored_engine(connection: &Connection, name: &str) -> Result<(
         let Some(drained) = member(status, name).filter(|member| member.alive) else {
             return Some(Ok(()));
         };
+        // Only the leader is sure to know an engine that was just registered.
+        if let Some(unstored) = status
+            .unstored_engines
+            .as_ref()
+            .filter(|_| status.leader == status.node)
+        {
+            return (!unstored.nodes.contains(&drained.name)).then_some(Ok(()));
+        }
         let is_pending = |engine: &AdminEngine| {
             !engine.kept && engine.state != "retired" && engine.nodes.contains(&drained.name)
         };
@@ -59,6 +68,7 @@ async fn wait_for_stored_engine(connection: &Connection, name: &str) -> Result<(
 }
 
 async fn wait_for_runs(connection: &Connection, name: &str) -> Result<(), AdminError> {
+    let fewest = AtomicU64::new(u64::MAX);
     connection
         .wait("the node is still running code or agents", async |status| {
             if member(status, name).is_none_or(|member| !member.alive) {
@@ -72,6 +82,10 @@ async fn wait_for_runs(connection: &Connection, name: &str) -> Result<(), AdminE
                     let left = of_node.executions_running
                         + of_node.executions_queued
                         + of_node.agents_running;
+                    if left < fewest.fetch_min(left, Ordering::Relaxed) && left > 0 {
+                        connection
+                            .observe_progress(format!("{name} still has {left} runs and agents"));
+                    }
                     return (knows && left == 0).then_some(());
                 }
             }

@@ -7,8 +7,8 @@ use cluster::proto::admin_client::AdminClient;
 use cluster::proto::{EngineDependents, EngineUsageRequest};
 use serde::Serialize;
 
-/// Time limit for one node's scan of all sessions, tags and tasks.
-const SCAN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time limit for one node's answer.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of dependents of each kind in human-readable output.
 const PRINTED_MAX: usize = 10;
 
@@ -38,13 +38,21 @@ struct Dependent {
 impl EngineUsage {
     /// Asks one node after another. Nodes up to 0.5.0 cannot answer, nor can a node without a leader.
     pub async fn fetch(channels: impl Iterator<Item = PeerChannel>, engine: &str) -> Option<Self> {
+        Self::fetch_within(channels, engine, TIMEOUT).await
+    }
+
+    /// Like [`Self::fetch`], with a time limit for each node.
+    pub async fn fetch_within(
+        channels: impl Iterator<Item = PeerChannel>,
+        engine: &str,
+        timeout: Duration,
+    ) -> Option<Self> {
         for channel in channels {
             let request = EngineUsageRequest {
                 engine: engine.to_owned(),
             };
             let mut client = AdminClient::new(channel);
-            if let Ok(Ok(reply)) =
-                tokio::time::timeout(SCAN_TIMEOUT, client.engine_usage(request)).await
+            if let Ok(Ok(reply)) = tokio::time::timeout(timeout, client.engine_usage(request)).await
             {
                 let reply = reply.into_inner();
                 return Some(Self {

@@ -86,7 +86,7 @@ const ID_DISPLAY_CHARS: usize = 16;
 
 async fn engines(connection: &Connection) -> Result<Vec<Engine>, AdminError> {
     let listed = connection
-        .call(ListEnginesRequest {}, async |mut client, request| {
+        .call_long("", ListEnginesRequest {}, async |mut client, request| {
             client.list_engines(request).await
         })
         .await?;

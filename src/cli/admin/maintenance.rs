@@ -44,9 +44,11 @@ pub async fn snapshot(
         target: member.map(target),
     };
     let taken = connection
-        .call(request, async |mut client, request| {
-            client.take_snapshot(request).await
-        })
+        .call_long(
+            member.unwrap_or_default(),
+            request,
+            async |mut client, request| client.take_snapshot(request).await,
+        )
         .await?;
     let index = taken.index;
     print(form, &Index { index }, |it| {
@@ -92,9 +94,11 @@ pub async fn compact(
         target: member.map(target),
     };
     let compacted = connection
-        .call(request, async |mut client, request| {
-            client.compact(request).await
-        })
+        .call_long(
+            member.unwrap_or_default(),
+            request,
+            async |mut client, request| client.compact(request).await,
+        )
         .await?;
     let compacted = CompactionReport {
         before_bytes: compacted.before_bytes,
@@ -118,14 +122,15 @@ pub async fn hash(
     let overview = connection.overview().await?;
     // Every live node eventually applies what the leader has applied.
     let index = if scan { 0 } else { overview.applied_index };
-    let hash = async |connection: &Connection, target| {
+    let hash = async |connection: &Connection, target: cluster::proto::Target| {
+        let name = target.node.clone();
         let request = StateHashRequest {
             target: Some(target),
             index,
             scan,
         };
         connection
-            .call(request, async |mut client, request| {
+            .call_long(&name, request, async |mut client, request| {
                 client.state_hash(request).await
             })
             .await

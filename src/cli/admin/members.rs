@@ -1,5 +1,7 @@
 //! Membership commands. By default, each command returns once its change has taken effect.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use cluster::proto::{
     AddMemberRequest, AdminMember, ChangeMemberRequest, MemberChange, MoveLeadReply,
     MoveLeadRequest, NodeStatusReply,
@@ -201,6 +203,7 @@ pub async fn wait(
     connection
         .wait(waiting, async |status| {
             let member = member(status, name)?;
+            connection.observe_catch_up(status, name).await;
             let caught_up = member.alive && member.incarnation > 0;
             // During a change of the voters, `voter` is also true for a member that is about to lose its vote.
             (caught_up && (learner || (member.voter && !status.joint))).then_some(())
@@ -247,6 +250,7 @@ pub async fn promote(
             async |status| {
                 let last = status.last_log_index;
                 let member = member(status, name)?;
+                connection.observe_catch_up(status, name).await;
                 // The leader has no matched index for itself.
                 let near = member
                     .matched_index
@@ -344,9 +348,28 @@ async fn leave(connection: &Connection, request: ChangeMemberRequest) -> Result<
     let name = &request.member;
     let waiting = "the member's blobs are still being copied to other nodes (see `mcp-v8 admin blobs`); \
                    use --force to skip this wait";
-    let removed = connection.wait(waiting, async |_| {
+    let fewest = AtomicU64::new(u64::MAX);
+    let removed = connection.wait(waiting, async |status| {
         match change(connection, request.clone()).await {
-            Err(AdminError::NotYet { .. }) => None,
+            Err(AdminError::NotYet { .. }) => {
+                let mut missing = 0;
+                for member in status
+                    .members
+                    .iter()
+                    .filter(|member| member.voter && member.alive)
+                {
+                    let answer = connection.first_status_of(&member.name).await;
+                    missing += answer
+                        .and_then(|(_, status)| status.blobs)
+                        .map_or(0, |blobs| blobs.missing);
+                }
+                if missing < fewest.fetch_min(missing, Ordering::Relaxed) && missing > 0 {
+                    connection.observe_progress(format!(
+                        "the voters still lack {missing} copies of blobs"
+                    ));
+                }
+                None
+            }
             // The wait below determines whether the member was removed.
             Err(AdminError::OutcomeUnknown { .. }) => Some(Ok(())),
             removed => Some(removed),

@@ -17,6 +17,7 @@ mod login;
 mod login_callback;
 mod maintenance;
 mod members;
+mod patience;
 mod perf;
 mod print;
 mod reclaim;

@@ -9,13 +9,16 @@ use wire::diagnosis::{ClusterProblem, StateHash, voters};
 
 use super::args::OutputFormat;
 use super::connection::Connection;
-use super::engine_usage::EngineUsage;
+use super::engine_usage::{self, EngineUsage};
 use super::erase::ErasureReport;
 use super::error::AdminError;
 use super::members::{MemberRow, rows};
 use super::print::{columns, print};
 use super::survey::Survey;
 use crate::cli::Exit;
+
+/// How long to wait for the usage of an engine while a node is building its indexes.
+const INDEX_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// The status of the cluster, based on the nodes that responded.
 #[derive(Serialize)]
@@ -51,6 +54,8 @@ struct EngineRow {
     older_than: Vec<String>,
     /// Null if no endpoint could report it.
     usage: Option<EngineUsage>,
+    #[serde(skip)]
+    awaits_indexes: bool,
 }
 
 #[derive(Serialize)]
@@ -87,6 +92,8 @@ struct NodeRow {
     /// `None` if the file system reports no count.
     disk_free_inodes: Option<u64>,
     disk: String,
+    /// The long operations in progress, such as a snapshot.
+    operations: Vec<String>,
     disk_forecast: Option<wire::diagnosis::DiskForecastBody>,
     /// The ids of the voters that the node cannot connect to.
     unreachable: Vec<u64>,
@@ -119,8 +126,17 @@ pub async fn status(connection: &Connection, form: OutputFormat) -> Result<Exit,
     let survey = Survey::collect(connection).await?;
     let hashes = survey.state_hashes().await;
     let mut status = summary(&survey, &hashes);
+    // The answer would wait for the indexes, whose progress is shown instead.
+    let awaits_indexes = survey.statuses().any(|node| node.lacks_list_indexes);
+    let patience = if awaits_indexes {
+        INDEX_WAIT
+    } else {
+        engine_usage::TIMEOUT
+    };
     for engine in &mut status.engines {
-        engine.usage = EngineUsage::fetch(survey.channels_with_leader(), &engine.id).await;
+        engine.usage =
+            EngineUsage::fetch_within(survey.channels_with_leader(), &engine.id, patience).await;
+        engine.awaits_indexes = awaits_indexes;
     }
     print(form, &status, table)?;
     Ok(if status.problems.is_empty() {
@@ -173,6 +189,7 @@ fn engine_rows(survey: &Survey) -> Vec<EngineRow> {
                 suspended: false,
                 older_than: Vec::new(),
                 usage: None,
+                awaits_indexes: false,
             });
             row.suspended |= notice.suspended;
             if notice.older {
@@ -200,6 +217,9 @@ fn engine_warnings(engine: &EngineRow) -> String {
     text += "\n  ";
     match &engine.usage {
         Some(usage) => text += &usage.lines().join("\n  "),
+        None if engine.awaits_indexes => {
+            text += "what uses it is unknown until the indexes are built"
+        }
         None => {
             text += "what uses it is unknown: that needs a leader, and an upgraded node among --endpoints"
         }
@@ -232,6 +252,7 @@ fn row(answer: &NodeStatusReply) -> NodeRow {
         disk_free_bytes: answer.disk_free_bytes,
         disk_free_inodes: answer.disk_free_inodes,
         disk: answer.disk.clone(),
+        operations: answer.operations.iter().map(ToString::to_string).collect(),
         disk_forecast: answer.disk_forecast.as_ref().map(Into::into),
         unreachable: answer.unreachable.clone(),
         isolated: answer.isolated,
@@ -354,6 +375,9 @@ fn table(status: &ClusterStatus) -> String {
         text.push_str(&format!("\n\n{}", forecasts.join("\n")));
     }
     for node in &status.nodes {
+        for operation in &node.operations {
+            text.push_str(&format!("\n\n{} is {operation}", node.name));
+        }
         for warning in &node.warnings {
             text.push_str(&format!("\n\nwarning: {}: {warning}", node.name));
         }

@@ -35,12 +35,13 @@ async fn measure(
     node: Target,
     largest_sessions: Option<u32>,
 ) -> Result<DiskUsageReply, AdminError> {
+    let name = node.node.clone();
     let request = DiskUsageRequest {
         target: Some(node),
         largest_sessions,
     };
     connection
-        .call(request, async |mut client, request| {
+        .call_long(&name, request, async |mut client, request| {
             client.disk_usage(request).await
         })
         .await

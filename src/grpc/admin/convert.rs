@@ -15,7 +15,6 @@ use common::util::hex;
 use service::access::{KeyHash, KeyInfo, NewKey};
 use stored_data::blobs::{BlobsStatus, MaintenanceRound, ReclaimResult};
 use stored_data::engines::EngineInfo;
-use tasks::TaskId;
 use tonic::Status;
 
 /// Converts the cluster-level status. The caller fills in the fields that come from the node's services.
@@ -108,12 +107,8 @@ pub fn maintenance(error: &MaintenanceError) -> Status {
     }
 }
 
-/// Converts an engine, with the durable programs that use it.
-pub fn engine(info: EngineInfo, programs: &BTreeMap<String, Vec<TaskId>>) -> AdminEngine {
-    const NAMED_MAX: usize = 10;
-    let programs = programs
-        .get(&hex::encode(&info.record.id))
-        .map_or(&[][..], Vec::as_slice);
+/// Converts an engine.
+pub fn engine(info: EngineInfo) -> AdminEngine {
     let state = match info.record.state() {
         EngineState::Allowed | EngineState::Unspecified => "allowed",
         EngineState::Forbidden => "forbidden",
@@ -140,12 +135,8 @@ pub fn engine(info: EngineInfo, programs: &BTreeMap<String, Vec<TaskId>>) -> Adm
             .map(super::engine_calls::owned_name)
             .collect(),
         nodes: info.nodes,
-        programs: programs.len() as u64,
-        program_ids: programs
-            .iter()
-            .take(NAMED_MAX)
-            .map(ToString::to_string)
-            .collect(),
+        programs: info.programs,
+        program_ids: info.program_ids,
     }
 }
 

@@ -26,12 +26,7 @@ pub(super) fn audit(engine: &str) {
 pub(super) async fn list(services: &Services) -> Reply<ListEnginesReply> {
     let listed = services.engines.list().await;
     let listed = listed.map_err(|error| engine_failed(&error))?;
-    let programs = services.tasks.by_engine().await;
-    let programs = programs.map_err(|error| Status::unavailable(error.to_string()))?;
-    let engines = listed
-        .into_iter()
-        .map(|info| convert::engine(info, &programs))
-        .collect();
+    let engines = listed.into_iter().map(convert::engine).collect();
     Ok(Response::new(ListEnginesReply { engines }))
 }
 

@@ -14,13 +14,15 @@ use tonic::{Request, Response};
 
 use super::{CHANGE_TIMEOUT, Reply, audit_change, convert, propose_failed};
 
-/// Timeout for a snapshot, which is slow when the state is large.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long a snapshot may make no progress, as while it waits for disk space.
+const SNAPSHOT_STALL_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub(super) async fn take_snapshot(services: &Services) -> Reply<TakeSnapshotReply> {
-    let index = services
-        .cluster
-        .snapshot(Instant::now() + SNAPSHOT_TIMEOUT)
+    let cluster = &services.cluster;
+    let index = cluster
+        .while_progressing(SNAPSHOT_STALL_TIMEOUT, |deadline| {
+            cluster.snapshot(deadline)
+        })
         .await;
     let index = index.map_err(|error| convert::maintenance(&error))?;
     Ok(Response::new(TakeSnapshotReply { index }))

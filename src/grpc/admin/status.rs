@@ -35,6 +35,11 @@ pub(super) async fn node_status(services: &Services) -> Reply<NodeStatusReply> {
     reply.blobs = Some(services.blobs.health().await);
     reply.backups = services.backups.health().await;
     reply.engine_notices = services.engines.notices();
+    reply.unstored_engines = Some(cluster::proto::UnstoredEngines {
+        nodes: services.engines.nodes_with_unstored_engine(),
+    });
+    reply.operations = services.cluster.state().operations();
+    reply.lacks_list_indexes = !services.cluster.state().has_list_indexes();
     reply.net_policy = services.egress.fingerprint();
     let tasks = services.cluster.state().task_counts().await;
     reply.programs_hindered = tasks.map_or(0, |it| it.hindered);

@@ -3,6 +3,7 @@
 pub mod clocks;
 mod commands;
 mod problems;
+mod scale;
 mod scrub;
 mod secrets;
 mod task_pause;

@@ -10,7 +10,7 @@ const SLACK_BYTES: u64 = 64 << 20;
 
 /// Estimates the size of the compacted state from the latest snapshot, which contains only the rows.
 fn copy_bytes(core: &Core) -> u64 {
-    core.state.snapshot_bytes().unwrap_or(0) * COPY_FACTOR
+    core.state.live_bytes().unwrap_or(0) * COPY_FACTOR
 }
 
 /// Returns the size of the state above which a compaction frees at least a third of it.

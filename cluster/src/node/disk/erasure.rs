@@ -29,7 +29,7 @@ impl Cluster {
         require_space(core, core.options.log_segment_bytes)?;
         // The log comes first, because it frees space for the copy of the state.
         self.replace_log_files(deadline).await?;
-        let rows_bytes = core.state.snapshot_bytes().unwrap_or(0);
+        let rows_bytes = core.state.live_bytes().unwrap_or(0);
         require_space(core, 2 * rows_bytes + EMPTY_STATE_BYTES)?;
         compaction::compact(core).await?;
 

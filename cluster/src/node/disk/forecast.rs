@@ -16,6 +16,10 @@ const SAMPLES_MAX: usize = 4320;
 const USAGE_PERIOD_MAX: Duration = Duration::from_secs(3600);
 /// The leader scans the state for the largest sessions only if less time than this is left.
 const SESSIONS_SECS_MAX: u64 = 30 * 86_400;
+/// It does not scan a state with more rows than this. `mcp-v8 admin usage` still does.
+const SESSIONS_ROWS_MAX: u64 = 100_000;
+/// The pause after a measurement is at least this multiple of its duration, which grows with the number of files.
+const USAGE_PAUSE_FACTOR: u32 = 100;
 /// A slower use of inodes counts as none.
 const INODES_PER_SEC_MIN: f64 = 1.0 / 3600.0;
 const LISTED_MAX: usize = 3;
@@ -55,17 +59,20 @@ pub(in crate::node) async fn forecast_loop(core: Arc<Core>) {
             .chain(inodes_low_in_secs)
             .min();
         if Instant::now() >= usage_due {
-            usage_due = Instant::now() + started.elapsed().min(USAGE_PERIOD_MAX);
+            let measuring = Instant::now();
             let is_leader = core
                 .member
                 .get()
                 .is_some_and(|member| member.leader.is_local());
-            let lists_sessions =
-                is_leader && full_in_secs.is_some_and(|secs| secs < SESSIONS_SECS_MAX);
+            let lists_sessions = is_leader
+                && full_in_secs.is_some_and(|secs| secs < SESSIONS_SECS_MAX)
+                && core.state.counts().values().sum::<u64>() <= SESSIONS_ROWS_MAX;
             usage = core
                 .disk_usage(lists_sessions.then_some(LISTED_MAX as u32))
                 .await
                 .unwrap_or_default();
+            let pause = started.elapsed().min(USAGE_PERIOD_MAX);
+            usage_due = Instant::now() + pause.max(measuring.elapsed() * USAGE_PAUSE_FACTOR);
         }
         // The name of an erased session must not outlive it here.
         if erasures.borrow_and_update().has_changed() {

@@ -77,6 +77,29 @@ const PURGE_TIMEOUT: Duration = Duration::from_secs(15);
 const REQUEST_PERIOD: Duration = Duration::from_secs(5);
 
 impl Cluster {
+    /// Runs maintenance that takes a deadline without limiting its duration.
+    ///
+    /// # Errors
+    /// The work fails, or no long operation on this node makes progress for `patience`.
+    pub async fn while_progressing<T, F: Future<Output = Result<T, MaintenanceError>>>(
+        &self,
+        patience: Duration,
+        work: impl FnOnce(Instant) -> F,
+    ) -> Result<T, MaintenanceError> {
+        const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
+        let mut work = Box::pin(work(Instant::now() + YEAR));
+        loop {
+            let before = self.state().operations();
+            match tokio::time::timeout(patience, &mut work).await {
+                Ok(result) => return result,
+                Err(_) if self.state().operations() == before => {
+                    return Err(MaintenanceError::TimedOut);
+                }
+                Err(_) => {}
+            }
+        }
+    }
+
     /// Releases the node's reserved disk space, so that a full disk can accept the writes that free more.
     ///
     /// # Errors
@@ -104,7 +127,7 @@ impl Cluster {
             tracing::info!(%error, "log not purged");
         }
         // A snapshot contains only the rows, so its size measures the live data.
-        let rows_bytes = core.state.snapshot_bytes();
+        let rows_bytes = core.state.live_bytes();
         let needed = rows_bytes.map(|bytes| 2 * bytes + EMPTY_STATE_BYTES);
         let is_worth_it = needed.is_some_and(|needed| needed < before.1);
         if is_worth_it

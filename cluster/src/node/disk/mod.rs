@@ -20,6 +20,7 @@
 mod compaction;
 mod erasure;
 pub(super) mod forecast;
+pub(super) mod indexes;
 pub(super) mod inodes;
 pub(super) mod maintenance;
 pub(super) mod monitor;

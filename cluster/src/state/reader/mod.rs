@@ -2,10 +2,15 @@
 
 mod agents;
 mod architectures;
+mod engine_users;
 mod erasure;
 mod history;
+mod history_sizes;
+mod indexes;
 mod purge;
+mod referrers;
 mod session_search;
+mod session_uses;
 mod sessions;
 mod task_surplus;
 mod tasks;
@@ -23,9 +28,13 @@ use bytes::Bytes;
 use prost::Message;
 use tokio::sync::watch;
 
+pub use self::engine_users::EngineCounts;
 pub use self::erasure::ErasurePlan;
 pub(super) use self::erasure::read_erasures;
 pub use self::purge::{PurgePlan, PurgeScope};
+pub use self::referrers::HeapHolders;
+pub use self::session_search::{SessionMatch, SessionSearch};
+pub use self::session_uses::SessionScan;
 pub use self::tasks::{LiveTask, OpenApproval};
 use super::blob_changes::BlobChanges;
 use super::callers::CallerKeys;
@@ -34,8 +43,8 @@ use super::hash::StateHash;
 use super::history_events::HistoryEvents;
 use super::level::Feature;
 use super::machine::blocking;
+use super::progress::Operation;
 use super::row_watchers::RowWatchers;
-use super::session_index::{SessionChanges, SessionIndex};
 use super::snapshot;
 use super::snapshot_file::SnapshotFile;
 use super::store::{CompactionStats, RowVerdict, Store, StoreError};
@@ -43,8 +52,8 @@ use super::table::{self, Table};
 use super::task_queue::TaskQueue;
 use super::templates::TemplateIndex;
 use crate::proto::{
-    BlobRecord, EngineRecord, ErasureRecord, NodeRecord, OwnerRecord, PackageRecord,
-    ServerLoginRecord, SettingRecord, TagRecord,
+    BlobRecord, EngineRecord, ErasureRecord, NodeRecord, OperationProgress, OwnerRecord,
+    PackageRecord, ServerLoginRecord, SettingRecord, TagRecord,
 };
 use crate::types::{LogId, StoredMembership};
 
@@ -73,14 +82,12 @@ pub(super) struct Shared {
     pub watchers: RowWatchers,
     /// The subscribers to new commits and deleted sessions.
     pub history: HistoryEvents,
-    /// The index for session searches.
-    pub session_index: Arc<tokio::sync::Mutex<SessionIndex>>,
-    /// The sessions that are out of date in that index.
-    pub session_changes: SessionChanges,
+    /// Held by the caller that takes a step of the build of the indexes.
+    pub index_builder: Arc<tokio::sync::Mutex<()>>,
     /// The blob records that the blob service has not seen yet.
     pub blob_changes: BlobChanges,
     /// A cache of the sizes of histories.
-    pub history_sizes: Arc<tokio::sync::Mutex<session_search::HistorySizes>>,
+    pub history_sizes: Arc<tokio::sync::Mutex<history_sizes::HistorySizes>>,
     /// The scheduling index of queued and running tasks.
     pub waiting: TaskQueue,
 }
@@ -96,6 +103,15 @@ pub struct Page<T> {
     pub rows: Vec<T>,
     /// Whether more rows follow.
     pub more: bool,
+}
+
+impl<T> Page<T> {
+    fn map<U>(self, convert: impl FnMut(T) -> U) -> Page<U> {
+        Page {
+            rows: self.rows.into_iter().map(convert).collect(),
+            more: self.more,
+        }
+    }
 }
 
 impl StateReader {
@@ -181,11 +197,24 @@ impl StateReader {
     pub async fn export(&self) -> Result<(u64, SnapshotFile), StoreError> {
         let store = Arc::clone(&self.0.store);
         blocking(move || {
-            let paused = store.pause()?;
-            let file = snapshot::write(&paused, store.snapshots())?;
-            Ok((paused.header.last_applied.map_or(0, |it| it.index), file))
+            let written = snapshot::write(&store)?;
+            let index = written.meta.last_log_id.map_or(0, |last| last.index);
+            Ok((index, written.snapshot))
         })
         .await
+    }
+
+    /// Returns the long operations that are in progress on this node.
+    pub fn operations(&self) -> Vec<OperationProgress> {
+        let mut operations = self.0.store.operations.list();
+        operations.extend(self.index_progress());
+        operations
+    }
+
+    /// Lists a long operation until the result is dropped. `name` is a phrase such as "writing a snapshot", `total` is 0
+    /// if it is unknown, and `unit` is a plural noun.
+    pub fn start_operation(&self, name: &'static str, total: u64, unit: &'static str) -> Operation {
+        self.0.store.operations.start(name, total, unit)
     }
 
     /// Returns the row count of each table, by table number.
@@ -198,10 +227,10 @@ impl StateReader {
         self.0.store.disk_bytes()
     }
 
-    /// Returns the size of the latest snapshot in bytes, which is about the size of all rows when it was taken.
-    pub fn snapshot_bytes(&self) -> Option<u64> {
-        let last = self.0.store.snapshots().current();
-        last.map(|last| last.snapshot.size())
+    /// Estimates the size of all rows and index entries in bytes, from the latest snapshot, which has only the rows.
+    pub fn live_bytes(&self) -> Option<u64> {
+        let last = self.0.store.snapshots().current()?;
+        Some(last.snapshot.size() + self.0.store.index_state().bytes)
     }
 
     /// Returns the directory of the active database.
@@ -576,8 +605,15 @@ fn visit_rows(
     mut visit: impl FnMut(&Bytes, Bytes) -> Result<ControlFlow<()>, StoreError>,
 ) -> Result<(), StoreError> {
     let mut after = None;
+    let mut operation = None;
     loop {
         let page = rows(store, prefix.clone(), after.take(), PAGE_ROWS_MAX)?;
+        if page.more {
+            let start = || store.operations.start("scanning a table", 0, "rows");
+            operation
+                .get_or_insert_with(start)
+                .advance(page.rows.len() as u64);
+        }
         for (key, value) in page.rows {
             if visit(&key, value)?.is_break() {
                 return Ok(());

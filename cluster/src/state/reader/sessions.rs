@@ -53,25 +53,6 @@ impl StateReader {
         self.page_by(prefix, after, limit, session).await
     }
 
-    /// Returns the names of all sessions whose own idle timeout has passed, and that no agent or task holds.
-    ///
-    /// # Errors
-    /// Fails if the database cannot be read or a row is corrupt.
-    #[boxed]
-    pub async fn expired_sessions(&self, now_ms: u64) -> Result<Vec<Name>, StoreError> {
-        // A cluster without such sessions does not need the index.
-        if self.get(table::idle_timeouts_used()).await?.is_none() {
-            return Ok(Vec::new());
-        }
-        let shared = Arc::clone(&self.0);
-        let mut index = Arc::clone(&shared.session_index).lock_owned().await;
-        blocking(move || {
-            index.refresh(&shared.store, &shared.session_changes)?;
-            Ok(index.expired(now_ms))
-        })
-        .await
-    }
-
     /// Looks up the session creation that is recorded for an idempotency key.
     ///
     /// # Errors

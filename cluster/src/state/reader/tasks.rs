@@ -7,8 +7,10 @@ use base::erased::boxed;
 use bytes::Bytes;
 use tokio::sync::watch;
 
-use super::{Page, StateReader, rows};
+use super::indexes::suffixes;
+use super::{Page, StateReader, read_record, rows};
 use crate::proto::{TaskCounts, TaskRecord, TaskState};
+use crate::state::index::keys::{self, TaskTerm};
 use crate::state::machine::blocking;
 use crate::state::store::StoreError;
 use crate::state::table::{self, Table};
@@ -138,6 +140,45 @@ impl StateReader {
             Ok(Page {
                 rows: records,
                 more: keys.len() > limit,
+            })
+        })
+        .await
+    }
+
+    /// Lists candidates for the tasks that have all of `terms`, newest first, starting after the given creation time and
+    /// id. A page has every such task up to its last one, and may have others. `terms` must not be empty.
+    ///
+    /// # Errors
+    /// Fails if the database cannot be read or a row is corrupt.
+    #[boxed]
+    pub async fn tasks_with(
+        &self,
+        terms: &[TaskTerm<'_>],
+        after: Option<(u64, &str)>,
+        limit: usize,
+    ) -> Result<Page<TaskRecord>, StoreError> {
+        let prefixes: Vec<Bytes> = terms.iter().copied().map(keys::task_term).collect();
+        let after = after
+            .map(|(created_ms, id)| keys::join(&keys::latest_first(created_ms), id.as_bytes()));
+        self.read_index(Table::Tasks, move |store| {
+            let mut pages = Vec::new();
+            for prefix in &prefixes {
+                pages.push(suffixes(store, prefix, after.as_deref(), limit)?);
+            }
+            // The rarest term's page reaches furthest.
+            let page = pages.into_iter().max_by_key(|page| {
+                let last = page.rows.last().filter(|_| page.more).cloned();
+                (!page.more, last, std::cmp::Reverse(page.rows.len()))
+            });
+            let page = page.expect("there is a term");
+            let mut records = Vec::new();
+            for position in &page.rows {
+                // The id follows the time.
+                records.extend(read_record(store, &Table::Tasks.key(&[&position[8..]]))?);
+            }
+            Ok(Page {
+                rows: records,
+                more: page.more,
             })
         })
         .await

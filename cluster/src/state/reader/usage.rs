@@ -8,7 +8,7 @@ use std::sync::Arc;
 use base::names::Name;
 use bytes::Bytes;
 
-use super::session_search::HistorySizes;
+use super::history_sizes::HistorySizes;
 use super::{PAGE_ROWS_MAX, StateReader, decode, visit_rows};
 use crate::proto::{
     BlobRecord, CommitRecord, DiskUsageReply, EngineRecord, ImageRecord, NamedBytes, PackageRecord,
@@ -39,15 +39,29 @@ const KINDS: [&str; 9] = [
     OTHER,
 ];
 
+/// There is one for each blob, so it is small.
 struct BlobUsage {
+    /// The start of the hash. A collision only misattributes one blob.
+    prefix: u64,
     bytes: u64,
-    references: u64,
-    kind: &'static str,
+    references: u32,
+    /// A position in [`KINDS`].
+    kind: u8,
+}
+
+fn prefix_of(hash: &[u8]) -> Option<u64> {
+    hash.first_chunk().copied().map(u64::from_be_bytes)
+}
+
+fn position_of(kind: &str) -> u8 {
+    let position = KINDS.iter().position(|known| *known == kind);
+    position.expect("every kind is listed") as u8
 }
 
 struct UsageScanner<'a> {
     store: &'a Store,
-    blobs: HashMap<Vec<u8>, BlobUsage>,
+    /// In hash order.
+    blobs: Vec<BlobUsage>,
 }
 
 impl StateReader {
@@ -87,7 +101,7 @@ fn run_blobs(commit: &CommitRecord) -> [&Vec<u8>; 3] {
 
 impl<'a> UsageScanner<'a> {
     fn new(store: &'a Store) -> Result<Self, StoreError> {
-        let mut blobs = HashMap::new();
+        let mut blobs = Vec::new();
         for_each_row(store, Table::Blobs, |key, value| {
             let BlobRecord {
                 hash,
@@ -97,17 +111,22 @@ impl<'a> UsageScanner<'a> {
             } = decode(key, value)?;
             // Tasks and agents are the only users of blobs that `classify` does not decode.
             let kind = if references == 0 { UNREFERENCED } else { TASKS };
-            blobs.insert(
-                hash,
-                BlobUsage {
-                    bytes: size,
-                    references,
-                    kind,
-                },
-            );
+            blobs.push(BlobUsage {
+                prefix: prefix_of(&hash).unwrap_or_default(),
+                bytes: size,
+                references: u32::try_from(references).unwrap_or(u32::MAX),
+                kind: position_of(kind),
+            });
             Ok(())
         })?;
         Ok(Self { store, blobs })
+    }
+
+    fn blob(&mut self, hash: &[u8]) -> Option<&mut BlobUsage> {
+        let position = self
+            .blobs
+            .binary_search_by_key(&prefix_of(hash)?, |blob| blob.prefix);
+        self.blobs.get_mut(position.ok()?)
     }
 
     fn bytes_by_kind(&mut self) -> Result<Vec<NamedBytes>, StoreError> {
@@ -119,8 +138,8 @@ impl<'a> UsageScanner<'a> {
                 Ok(())
             })?;
         }
-        for blob in self.blobs.values() {
-            *totals.entry(blob.kind).or_default() += blob.bytes;
+        for blob in &self.blobs {
+            *totals.entry(KINDS[usize::from(blob.kind)]).or_default() += blob.bytes;
         }
         Ok(KINDS
             .map(|kind| NamedBytes {
@@ -161,8 +180,8 @@ impl<'a> UsageScanner<'a> {
         kind: &'static str,
     ) -> &'static str {
         for hash in hashes {
-            if let Some(blob) = self.blobs.get_mut(hash) {
-                blob.kind = kind;
+            if let Some(blob) = self.blob(hash) {
+                blob.kind = position_of(kind);
             }
         }
         kind
@@ -188,7 +207,7 @@ impl<'a> UsageScanner<'a> {
             }
             Ok(())
         })?;
-        let unreferenced = self.blobs.values().filter(|blob| blob.references == 0);
+        let unreferenced = self.blobs.iter().filter(|blob| blob.references == 0);
         Ok(row_bytes + unreferenced.map(|blob| blob.bytes).sum::<u64>())
     }
 
@@ -201,7 +220,7 @@ impl<'a> UsageScanner<'a> {
             .chain(run_blobs(commit))
             .chain([&image.blob])
         {
-            if let Some(blob) = self.blobs.get_mut(hash) {
+            if let Some(blob) = self.blob(hash) {
                 blob.references = blob.references.saturating_sub(1);
             }
         }

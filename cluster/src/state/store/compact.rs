@@ -2,7 +2,8 @@
 //!
 //! sled keeps a replaced value until its tree leaf has changed ten times, and releases only the free space at the end
 //! of its file. Compaction therefore copies all rows to a new database and switches to it, as a snapshot install does.
-//! The merge thread keeps writing meanwhile, and the rows that it changes are copied again.
+//! The merge thread keeps writing meanwhile, and the rows that it changes are copied again. Index entries are packed into new
+//! blocks, because the bound of an old block may be the key of an erased entry.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -10,10 +11,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use bytes::Bytes;
 
-use super::base::FIRST_ROW;
+use super::base::ROWS_END;
 use super::{Base, Header, Pause, Store, StoreError, read, write};
 use crate::state::hash::StateHash;
-use crate::state::table::HEADER_KEY;
+use crate::state::index::keys::is_entry;
+use crate::state::progress::Operation;
 
 /// Number of rows that are copied between two checks for changes and for cancellation.
 const STEP_ROWS: usize = 1024;
@@ -64,6 +66,8 @@ struct Copier<'a> {
     next_key: Option<Vec<u8>>,
     /// The hash of the target's rows.
     hash: StateHash,
+    /// Counts both rows and index entries, whose total is not known.
+    operation: Operation,
 }
 
 impl Copier<'_> {
@@ -71,24 +75,36 @@ impl Copier<'_> {
         let Some(from) = self.next_key.take() else {
             return Ok(());
         };
-        for row in self.source.rows_from(&from).take(STEP_ROWS) {
+        let mut entries = Vec::new();
+        for row in self.source.range(&from, &ROWS_END).take(STEP_ROWS) {
             let (key, value) = row?;
-            self.set(&key, Some(&value))?;
             // Appending a zero byte gives the next possible key.
             self.next_key = Some([&key[..], &[0]].concat());
+            self.operation.advance(1);
+            if is_entry(&key) {
+                entries.push((key, Some(value)));
+            } else {
+                self.set(&key, Some(&value))?;
+            }
         }
-        Ok(())
+        self.target.put_entries(&entries)
     }
 
     /// Copies the changed rows that the scan has already passed.
     fn copy_changed_rows(&mut self) -> Result<(), StoreError> {
         let changed = std::mem::take(&mut *lock(&self.changed));
+        let mut entries = Vec::new();
         for key in changed {
             if self.next_key.as_ref().is_none_or(|next| key < *next) {
-                self.set(&key, self.source.get(&key)?.as_deref())?;
+                let value = self.source.get(&key)?;
+                if is_entry(&key) {
+                    entries.push((key, value));
+                } else {
+                    self.set(&key, value.as_deref())?;
+                }
             }
         }
-        Ok(())
+        self.target.put_entries(&entries)
     }
 
     /// Writes rows individually to bound sled's memory use; see `fill`.
@@ -118,7 +134,7 @@ impl Copier<'_> {
                 expected: header.hash,
             });
         }
-        self.target.put(&HEADER_KEY, &header.encode())?;
+        self.target.put_header(header)?;
         self.target.sync()?;
         self.target.require_no_blobs()
     }
@@ -139,7 +155,10 @@ impl Store {
             source: &source,
             target: &target,
             changed: self.writes.subscribe(),
-            next_key: Some(FIRST_ROW.to_vec()),
+            next_key: Some(vec![0]),
+            operation: self
+                .operations
+                .start("compacting the state", 0, "rows and index entries"),
             hash: StateHash::default(),
         };
         while copier.next_key.is_some() {

@@ -154,7 +154,7 @@ impl Control {
 }
 
 /// A guard that suspends writes to the database until it is dropped.
-pub(in crate::state) struct Pause(Arc<Store>);
+pub(super) struct Pause(Arc<Store>);
 
 impl Pause {
     pub(super) fn begin(store: &Arc<Store>) -> Result<Self, StoreError> {

@@ -25,6 +25,9 @@ pub enum StoreError {
         /// The decoding error.
         source: prost::DecodeError,
     },
+    /// A block of index entries cannot be decoded.
+    #[error("an index in the node's state database is damaged: replace the node")]
+    IndexDamaged,
     /// The header or the membership lacks a required field.
     #[error("the header of the node's state database is damaged")]
     Header(#[from] ConvertError),

@@ -10,6 +10,7 @@ use super::base::{Base, Header};
 use super::overlay::Overlay;
 use crate::state::apply::Change;
 use crate::state::hash::StateHash;
+use crate::state::index::IndexChanges;
 use crate::state::table::Table;
 
 /// Number of recent state hashes retained for comparing nodes.
@@ -22,6 +23,10 @@ const STEP_ROWS: usize = 1024;
 /// A batch may have this many times as many bytes of commits as of other rows. The commits of a busy session are then
 /// packed before they are written, so their payloads never reach the database.
 const COMMIT_BATCH_FACTOR: usize = 32;
+/// The same for index entries, which are small and often share a block.
+const INDEX_BATCH_FACTOR: usize = 2;
+/// The first batch of a scan is smaller, because most scans want only a few rows.
+const FIRST_STEP_ROWS: usize = 64;
 
 /// Changes that are being written.
 pub(super) struct FrozenLayer {
@@ -89,9 +94,18 @@ impl Layers {
     /// Returns whether the changes since the last freeze are enough for a batch of `batch_bytes`.
     pub fn fills_batch(&self, batch_bytes: usize) -> bool {
         let commit_bytes = self.active.commit_bytes();
-        let other_bytes =
-            (self.active.bytes() - commit_bytes).saturating_sub(self.active_bytes_kept);
-        other_bytes >= batch_bytes || commit_bytes >= COMMIT_BATCH_FACTOR * batch_bytes
+        let index_bytes = self.active.index_bytes();
+        let other_bytes = (self.active.bytes() - commit_bytes - index_bytes)
+            .saturating_sub(self.active_bytes_kept);
+        other_bytes >= batch_bytes
+            || commit_bytes >= COMMIT_BATCH_FACTOR * batch_bytes
+            || index_bytes >= INDEX_BATCH_FACTOR * batch_bytes
+    }
+
+    /// Returns the part of [`Layers::bytes`] that index entries take.
+    pub fn index_bytes(&self) -> usize {
+        let frozen = self.frozen.as_ref();
+        self.active.index_bytes() + frozen.map_or(0, |frozen| frozen.overlay.index_bytes())
     }
 
     /// Returns the estimated memory use of both overlays, in bytes.
@@ -115,6 +129,15 @@ impl Layers {
         self.remember_hash();
     }
 
+    /// Records changes to index entries, which count neither as rows nor towards the state hash.
+    pub fn change_index(&mut self, changes: IndexChanges) {
+        for change in changes {
+            self.header.index.record(&change);
+            self.active
+                .change(change.key, change.old.is_some(), change.new);
+        }
+    }
+
     fn remember_hash(&mut self) {
         if let Some(last) = &self.header.last_applied {
             if self.hashes.len() == HASHES_MAX {
@@ -133,14 +156,19 @@ impl Layers {
     }
 
     /// Returns the first batch of changes in a range from both overlays, and the key before which it is complete.
-    fn changes_in(&self, from: &[u8], to: &Bytes) -> (BTreeMap<Bytes, Option<Bytes>>, Bytes) {
+    fn changes_in(
+        &self,
+        from: &[u8],
+        to: &Bytes,
+        rows_max: usize,
+    ) -> (BTreeMap<Bytes, Option<Bytes>>, Bytes) {
         let mut changes = BTreeMap::new();
         let mut complete = to.clone();
         let frozen = self.frozen.as_ref().map(|frozen| &frozen.overlay);
         // The newer overlay comes last, so its values win.
         for overlay in frozen.into_iter().chain([&self.active]) {
             for (count, (key, value)) in overlay.range(from, to).enumerate() {
-                if count == STEP_ROWS {
+                if count == rows_max {
                     complete = complete.min(key.clone());
                     break;
                 }
@@ -164,10 +192,11 @@ pub(super) fn scan(
 ) -> Result<(), StoreError> {
     let to = Bytes::copy_from_slice(to);
     let mut from = Bytes::copy_from_slice(from);
+    let mut rows_max = FIRST_STEP_ROWS;
     while from < to {
         let (changes, complete, base) = {
             let layers = super::read(layers);
-            let (changes, complete) = layers.changes_in(&from, &to);
+            let (changes, complete) = layers.changes_in(&from, &to, rows_max);
             (changes, complete, layers.base.clone())
         };
         let mut changes = changes.into_iter().peekable();
@@ -198,6 +227,7 @@ pub(super) fn scan(
             }
         }
         from = complete;
+        rows_max = STEP_ROWS;
     }
     Ok(())
 }

@@ -65,7 +65,9 @@ fn load_filter_keys(store: &Store) -> Result<(), StoreError> {
 fn merge(store: &Store) -> Result<(), StoreError> {
     let (frozen, base) = {
         let mut layers = write(&store.layers);
-        if layers.header.last_applied == layers.synced.last_applied {
+        if layers.header.last_applied == layers.synced.last_applied
+            && layers.header.index == layers.synced.index
+        {
             return Ok(());
         }
         (layers.freeze(), Arc::clone(&layers.base))

@@ -3,17 +3,24 @@
 //! `base` is the database, `keys` is its Bloom filter, `overlay` holds in-memory changes, and `layers` combines them.
 //! `merge` is the only writer thread. It writes all buffered changes and their log position as one batch, and syncs it
 //! before starting the next, because sled's flush does not sync, yet sled reuses segments as if it did.
+//!
+//! `blocks` stores the entries of the local indexes, and `indexing` builds them. `view` reads a consistent state without
+//! stopping the writer, and `cache` bounds the memory of sled.
 
 mod base;
+mod blocks;
+mod cache;
 mod compact;
 mod control;
 mod directory;
 mod error;
+mod indexing;
 mod key_filter;
 mod layers;
 mod merge;
 mod overlay;
 mod verify;
+mod view;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -28,20 +35,26 @@ pub(super) use self::base::{Base, Header};
 pub use self::compact::CompactionStats;
 use self::compact::WriteTracker;
 use self::control::Control;
-pub(super) use self::control::Pause;
+use self::control::Pause;
 use self::directory::Directory;
 pub use self::error::{OpenError, SnapshotFault, StoreError};
 use self::layers::Layers;
 pub(crate) use self::verify::RowVerdict;
+pub(super) use self::view::StateView;
 use super::apply::{self, Change, View};
 use super::hash::StateHash;
+use super::index::{self, IndexState};
 use super::options::StateOptions;
+use super::progress::Operations;
 use super::snapshot::SnapshotReader;
 use super::snapshots::Snapshots;
-use super::table::{self, HEADER_KEY, Table};
+use super::table::{self, Table};
 use crate::proto::reply::Outcome;
 use crate::proto::{self, Reply};
 use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership};
+
+/// The size up to which reading the database is assumed not to wait for the disk, in bytes.
+const SMALL_DATABASE_BYTES: u64 = 64 << 20;
 
 /// The row store, shared by the state machine and all readers.
 pub(super) struct Store {
@@ -58,6 +71,9 @@ pub(super) struct Store {
     replacing: Mutex<()>,
     writes: WriteTracker,
     verdict: Mutex<RowVerdict>,
+    indexing: Mutex<()>,
+    installs: AtomicU64,
+    pub operations: Operations,
 }
 
 fn read(layers: &RwLock<Layers>) -> RwLockReadGuard<'_, Layers> {
@@ -114,8 +130,6 @@ pub struct ChangeSummary {
     pub new_commits: Vec<Bytes>,
     /// The last values of the deleted session rows.
     pub deleted_sessions: Vec<Bytes>,
-    /// The keys of the changed session rows.
-    pub sessions: Vec<Bytes>,
     /// The keys of the changed blob rows.
     pub blobs: Vec<Bytes>,
     /// The keys of the changed agent rows.
@@ -170,6 +184,9 @@ impl Store {
             replacing: Mutex::new(()),
             writes: WriteTracker::default(),
             verdict: Mutex::new(RowVerdict::Intact),
+            indexing: Mutex::new(()),
+            installs: AtomicU64::new(0),
+            operations: Operations::default(),
         });
         let merging = merge::MergeThread {
             store: Arc::downgrade(&store),
@@ -211,6 +228,7 @@ impl Store {
         if applied.is_some_and(|applied| index != applied + 1) {
             return Err(StoreError::OutOfOrder { index, applied });
         }
+        let _indexing = self.lock_indexing();
         let view = AppliedView(&self.layers);
         let done = || Reply {
             outcome: Some(Outcome::Done(proto::Done {})),
@@ -234,9 +252,6 @@ impl Store {
         touched.engines |= changes.iter().any(Change::is_of_engine);
         touched.templates |= changes.iter().any(Change::is_of_template);
         for change in &changes {
-            if matches!(Table::of(&change.key), Some(Table::Sessions)) {
-                touched.sessions.push(change.key.clone());
-            }
             match (Table::of(&change.key), &change.old, &change.new) {
                 (Some(Table::Blobs), ..) => touched.blobs.push(change.key.clone()),
                 (Some(Table::Commits), None, Some(row)) => touched.new_commits.push(row.clone()),
@@ -254,7 +269,9 @@ impl Store {
         touched
             .tasks
             .extend(tasks.map(|change| (change.key.clone(), change.new.clone())));
+        let index_changes = index::of_changes(&view, &self.index_state(), &changes)?;
         let mut layers = write(&self.layers);
+        layers.change_index(index_changes);
         layers.header.last_applied = Some(entry.log_id);
         if let Some(stored) = membership {
             layers.header.membership = stored;
@@ -329,29 +346,25 @@ impl Store {
         &self.snapshots
     }
 
-    /// Returns whether entries can be applied without blocking on the disk: the database fits in sled's cache, and the
+    /// Returns whether entries can be applied without blocking on the disk: the database is small, and the
     /// overlays are below their limit.
     pub fn is_in_memory(&self) -> bool {
-        self.disk_bytes() <= base::CACHE_BYTES && self.bytes() < self.overlay_bytes_max
+        self.disk_bytes() <= SMALL_DATABASE_BYTES && self.bytes() < self.overlay_bytes_max
     }
 
     fn bytes(&self) -> usize {
         read(&self.layers).bytes()
     }
 
-    /// Flushes all applied changes, then suspends database writes until the result is dropped. Changes applied in the
-    /// meantime are buffered in memory.
-    pub fn pause(self: &Arc<Self>) -> Result<PausedState, StoreError> {
-        let wanted = self.applied();
-        self.control
-            .wait_until(|| read(&self.layers).synced.last_applied >= wanted)?;
-        let pause = Pause::begin(self)?;
+    /// Flushes all applied changes, and returns a view of the state that they lead to. Writes continue meanwhile.
+    pub fn view(self: &Arc<Self>) -> Result<StateView, StoreError> {
+        self.flush()?;
+        let _pause = Pause::begin(self)?;
         let layers = read(&self.layers);
-        Ok(PausedState {
-            base: Arc::clone(&layers.base),
-            header: layers.synced.clone(),
-            _pause: pause,
-        })
+        Ok(StateView::new(
+            Arc::clone(&layers.base),
+            layers.synced.clone(),
+        ))
     }
 
     /// Makes all changes applied so far durable.
@@ -370,18 +383,25 @@ impl Store {
         let _replacing = self.lock_replacement();
         let pause = Pause::begin(self)?;
         let (number, base) = self.next_base()?;
-        let header = fill(&base, meta, snapshot)?;
+        let header = fill(&base, meta, snapshot, &self.operations)?;
         require_feature(&base, self.level)?;
         self.activate(number, &base)?;
         self.disk_bytes.store(base.bytes()?, Ordering::Relaxed);
         let old = {
+            let _indexing = self.lock_indexing();
             let mut layers = write(&self.layers);
+            self.installs.fetch_add(1, Ordering::SeqCst);
             std::mem::replace(&mut *layers, Layers::new(base, header))
         };
         old.base.retire();
         drop(pause);
         self.control.changed(false);
         Ok(())
+    }
+
+    /// Returns the number of snapshots that this process has installed.
+    pub fn installs(&self) -> u64 {
+        self.installs.load(Ordering::SeqCst)
     }
 
     /// Makes a complete database the one that the next start opens. After a failure, `CURRENT` may name either
@@ -413,16 +433,18 @@ impl Store {
 
     /// Recomputes the state hash from the rows on disk.
     pub fn scan_hash(self: &Arc<Self>) -> Result<(u64, StateHash), StoreError> {
-        let paused = self.pause()?;
+        let view = self.view()?;
+        let index = view.header.last_applied.map_or(0, |log_id| log_id.index);
+        let operation = self
+            .operations
+            .start("hashing the state", view.header.rows(), "rows");
         let mut hash = StateHash::default();
-        for row in paused.rows() {
+        for row in view {
             let (key, value) = row?;
             hash.add(&key, &value);
+            operation.advance(1);
         }
-        Ok((
-            paused.header.last_applied.map_or(0, |log_id| log_id.index),
-            hash,
-        ))
+        Ok((index, hash))
     }
 }
 
@@ -438,47 +460,24 @@ fn fill(
     base: &Base,
     meta: &SnapshotMeta,
     mut snapshot: SnapshotReader,
+    operations: &Operations,
 ) -> Result<Header, StoreError> {
     let mut header = snapshot.header(meta)?;
+    header.index = IndexState::unbuilt();
+    let operation = operations.start("installing a snapshot", snapshot.rows(), "rows");
     // Nothing is synced until the end: before `CURRENT` names this database, a crash discards the whole directory.
     // Rows are inserted individually because sled frees replaced objects a few hundred at a time, once per fixed number
     // of operations, and a batch of any size counts as one. With 1 MiB batches, 300 MB of rows left 4.5 GiB unfreed.
     while let Some((key, value)) = snapshot.next_row()? {
         header.change(&key, None, Some(&value));
         base.put(&key, &value)?;
+        operation.advance(1);
     }
     snapshot.check_hash(header.hash)?;
-    base.put(&HEADER_KEY, &header.encode())?;
+    base.put_header(&header)?;
     base.sync()?;
     base.require_no_blobs()?;
     Ok(header)
-}
-
-/// A consistent on-disk view of the state at one log position. The database is not written until this is dropped.
-pub(super) struct PausedState {
-    pub base: Arc<Base>,
-    pub header: Header,
-    _pause: Pause,
-}
-
-impl PausedState {
-    /// Iterates over all rows in key order, including the replies stored in the header.
-    pub fn rows(&self) -> impl Iterator<Item = Result<(sled::IVec, sled::IVec), StoreError>> {
-        let mut answers = self.header.answers.iter().peekable();
-        let mut stored = self.base.rows().peekable();
-        std::iter::from_fn(move || {
-            let next = stored.peek();
-            let answer = answers.next_if(|(key, _)| match next {
-                None => true,
-                Some(Ok((stored, _))) => key[..] < stored[..],
-                Some(Err(_)) => false,
-            });
-            match answer {
-                Some((key, value)) => Some(Ok((key[..].into(), value[..].into()))),
-                None => stored.next(),
-            }
-        })
-    }
 }
 
 impl Drop for Store {
@@ -486,3 +485,6 @@ impl Drop for Store {
         self.control.stop();
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -5,6 +5,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
+use crate::state::index::keys::is_entry;
 use crate::state::table::Table;
 
 /// Estimated memory overhead per row in bytes, for tree nodes and two shared slices.
@@ -22,6 +23,7 @@ pub(in crate::state) struct Overlay {
     slots: BTreeMap<Bytes, Slot>,
     bytes: usize,
     commit_bytes: usize,
+    index_bytes: usize,
 }
 
 fn size(key: &Bytes, value: Option<&Bytes>) -> usize {
@@ -35,6 +37,10 @@ fn commit_size(key: &Bytes, value: Option<&Bytes>) -> usize {
     }
 }
 
+fn index_size(key: &Bytes, value: Option<&Bytes>) -> usize {
+    if is_entry(key) { size(key, value) } else { 0 }
+}
+
 impl Overlay {
     /// Sets or deletes a row. `was` is whether the row existed just before this change.
     ///
@@ -45,6 +51,7 @@ impl Overlay {
             Some(slot) => {
                 self.bytes -= size(&key, slot.value.as_ref());
                 self.commit_bytes -= commit_size(&key, slot.value.as_ref());
+                self.index_bytes -= index_size(&key, slot.value.as_ref());
                 slot.below
             }
         };
@@ -54,6 +61,7 @@ impl Overlay {
         }
         self.bytes += size(&key, value.as_ref());
         self.commit_bytes += commit_size(&key, value.as_ref());
+        self.index_bytes += index_size(&key, value.as_ref());
         self.slots.insert(key, Slot { value, below });
     }
 
@@ -101,6 +109,11 @@ impl Overlay {
     /// Returns the part of [`Overlay::bytes`] that the values of commit rows take.
     pub fn commit_bytes(&self) -> usize {
         self.commit_bytes
+    }
+
+    /// Returns the part of [`Overlay::bytes`] that index entries take.
+    pub fn index_bytes(&self) -> usize {
+        self.index_bytes
     }
 }
 

@@ -17,6 +17,7 @@ pub mod generator;
 mod golden;
 pub mod harness;
 pub mod history;
+mod indexes;
 mod levels;
 mod markers;
 mod owners;

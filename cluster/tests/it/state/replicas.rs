@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use super::generator::{LogGenerator, prelude};
 use super::harness::StateHarness;
+use super::indexes::check_indexes;
 
 /// One event in a replica's history.
 #[derive(Clone, Debug)]
@@ -78,6 +79,10 @@ async fn replay(author: LogGenerator, events: &[Event]) {
         for index in from..to {
             reference.apply(author.entries(index..index + 1)).await;
         }
+        // Otherwise the next event meets a state whose indexes are still to be built.
+        if replica.next().is_multiple_of(2) {
+            check_indexes(&replica.reader).await;
+        }
         if let Some(last) = replica.reader.applied() {
             assert_eq!(
                 Some(replica.hash()),
@@ -87,6 +92,7 @@ async fn replay(author: LogGenerator, events: &[Event]) {
             );
         }
     }
+    check_indexes(&replica.reader).await;
     let (index, scanned) = replica.reader.scan_hash().await.expect("read the state");
     assert_eq!(replica.next(), index + u64::from(replica.next() > 0));
     assert_eq!(

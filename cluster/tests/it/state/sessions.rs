@@ -71,7 +71,10 @@ async fn a_key_creates_one_session_and_a_reset_delays_its_expiry() {
     let reader = state.reader.clone();
     assert_eq!(reader.session(&id(2)).await.unwrap(), None);
     let expired = async |after_ms: u64| {
-        let sessions = reader.expired_sessions(START_MS + after_ms).await;
+        let sessions = cluster::state::SessionScan::expired(START_MS + after_ms)
+            .next(&reader)
+            .await
+            .map(Option::unwrap_or_default);
         sessions.unwrap().len()
     };
     assert_eq!((expired(60_000).await, expired(60_001).await), (0, 1));

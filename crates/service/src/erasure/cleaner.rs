@@ -18,6 +18,7 @@ use stored_data::history_packs::{self, PackWriter, Packer};
 use stored_data::proposal::Proposal;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::batching;
 use crate::cache_eraser::{self, CacheEraser};
 
 /// Time limit for the waits of one attempt, such as for a snapshot or a backup.
@@ -81,6 +82,15 @@ impl Duty {
             Self::Bucket => erasure.awaits_bucket(),
         };
         erasures.iter().filter(is_waiting).cloned().collect()
+    }
+
+    /// Whether an erasure will need this duty later. Only the duties that rewrite the whole state wait for that.
+    fn is_coming(self, erasure: &ErasureRecord, node: u64) -> bool {
+        match self {
+            Self::Caches | Self::Collection => false,
+            Self::Disk => erasure.pending_disks.contains(&node) && !erasure.awaits_disk(node),
+            Self::Bucket => erasure.pending_bucket && !erasure.awaits_bucket(),
+        }
     }
 
     fn confirmation(self, erasure: &ErasureRecord, node: u64, bucket_is_versioned: bool) -> Kind {
@@ -166,6 +176,13 @@ impl DutyRunner {
             if matches!(duty, Duty::Collection) && self.cluster.disk_level() != DiskLevel::Roomy {
                 self.free_space().await;
             }
+            if self.rewrites_state(duty) {
+                let state_bytes = self.cluster.state().state_bytes();
+                batching::gather(&mut erasures, state_bytes, |erasure| {
+                    duty.is_coming(erasure, node)
+                })
+                .await;
+            }
             if duty.needs_leader() && !self.cluster.leads() {
                 tokio::time::sleep(LEADER_CHECK_PERIOD).await;
             } else if let Err(error) = self.attempt(duty, node).await {
@@ -178,6 +195,14 @@ impl DutyRunner {
             } else {
                 backoff.reset();
             }
+        }
+    }
+
+    fn rewrites_state(&self, duty: Duty) -> bool {
+        match duty {
+            Duty::Caches | Duty::Collection => false,
+            Duty::Disk => true,
+            Duty::Bucket => self.archive.is_some() && self.cluster.leads(),
         }
     }
 
@@ -275,11 +300,17 @@ impl DutyRunner {
         if self.files_clean_index.load(Ordering::Relaxed) < clean_index {
             // This frees space for the new files.
             self.blobs.erase_local_orphans(deadline).await?;
-            self.cluster.erase_deleted_rows(deadline).await?;
+            let rewrite = |deadline| self.cluster.erase_deleted_rows(deadline);
+            self.cluster
+                .while_progressing(ATTEMPT_TIMEOUT, rewrite)
+                .await?;
+            tracing::info!(erasures = erasures.len(), "rewrote the state for erasures");
             self.files_clean_index.store(clean_index, Ordering::Relaxed);
         }
         // A download that was in progress may have added a copy.
-        self.blobs.erase_local_orphans(deadline).await?;
+        self.blobs
+            .erase_local_orphans(Instant::now() + ATTEMPT_TIMEOUT)
+            .await?;
         if let Some(archive) = &self.archive
             && !erasures.iter().all(ErasureRecord::awaits_bucket)
         {

@@ -1,5 +1,6 @@
 //! Erases an owner, a session or a task from every node and from the bucket. See `DESIGN.md`.
 
+mod batching;
 mod cleaner;
 mod coordinator;
 mod error;

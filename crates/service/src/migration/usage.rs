@@ -1,7 +1,5 @@
 //! Finds the sessions, tags, templates and tasks that depend on an engine, and says how to move each.
 
-use std::collections::HashSet;
-
 use base::erased::boxed;
 use base::names::Name;
 use cluster::proto::{
@@ -20,16 +18,15 @@ const TAG_REASON: &str = "a tagged heap is not migrated; run `mcp-v8 session for
                           and run `mcp-v8 tag put` with the tag's value and the new heap";
 
 impl Migrator {
-    /// Reports what depends on the engine whose id starts with `engine`. This scans all sessions, tags and tasks.
+    /// Reports what depends on the engine whose id starts with `engine`.
     ///
     /// # Errors
     /// Fails if the engine is unknown, or if the cluster state cannot be read.
     #[boxed]
     pub async fn usage(&self, engine: &str) -> Result<EngineUsageReply, Error> {
-        let mut scanner = UsageScanner {
+        let scanner = UsageScanner {
             engine: self.engines.find(engine).await?.id,
             state: self.cluster.state(),
-            sessions_with_programs: HashSet::new(),
         };
         let tasks = scanner.tasks().await?;
         Ok(EngineUsageReply {
@@ -44,23 +41,29 @@ impl Migrator {
 struct UsageScanner<'a> {
     state: &'a StateReader,
     engine: Vec<u8>,
-    /// Filled by [`Self::tasks`].
-    sessions_with_programs: HashSet<Vec<u8>>,
 }
 
 impl UsageScanner<'_> {
-    async fn tasks(&mut self) -> Result<EngineDependents, sessions::Error> {
+    async fn tasks(&self) -> Result<EngineDependents, sessions::Error> {
         let mut found = EngineDependents::default();
+        let programs = self.state.engine_programs(&self.engine, None, LISTED_MAX);
+        for task in programs.await?.rows {
+            if let Some(reason) = task_reason(&task) {
+                add(&mut found, &task.owner, &task.id, reason);
+            }
+        }
+        found.count = self.state.engine_counts(&self.engine).await?.programs;
         let mut after = None;
         loop {
-            let page = self.state.tasks(after.as_deref(), PAGE_ROWS_MAX).await?;
+            let page = self
+                .state
+                .unstarted_tasks(after.as_deref(), PAGE_ROWS_MAX)
+                .await?;
             for task in page.rows {
                 if let Some(reason) = task_reason(&task)
                     && self.state.task_engine(&task).await?.as_ref() == Some(&self.engine)
                 {
                     add(&mut found, &task.owner, &task.id, reason);
-                    let session = task.program.map(|program| program.session_id);
-                    self.sessions_with_programs.extend(session);
                 }
                 after = Some(task.id);
             }
@@ -72,31 +75,22 @@ impl UsageScanner<'_> {
 
     async fn sessions(&self) -> Result<EngineDependents, sessions::Error> {
         let mut found = EngineDependents::default();
-        let all = Name::from_stored("");
-        let mut after = None;
-        loop {
-            let page = self
-                .state
-                .sessions(&all, after.as_ref(), PAGE_ROWS_MAX)
-                .await?;
-            for session in page.rows {
-                let name = after.insert(Name::from_stored(&session.name));
-                if session.engine_id == self.engine {
-                    let reason = self.session_reason(session);
-                    add(&mut found, name.owner(), name.plain(), &reason);
-                }
-            }
-            if !page.more {
-                return Ok(found);
-            }
+        let sessions = self.state.engine_sessions(&self.engine, None, LISTED_MAX);
+        for session in sessions.await?.rows {
+            let name = Name::from_stored(&session.name);
+            let programs = self.state.session_programs(&session.id, 1).await?;
+            let reason = Self::session_reason(session, !programs.rows.is_empty());
+            add(&mut found, name.owner(), name.plain(), &reason);
         }
+        found.count = self.state.engine_counts(&self.engine).await?.sessions;
+        Ok(found)
     }
 
-    fn session_reason(&self, session: SessionRecord) -> String {
+    fn session_reason(session: SessionRecord, has_program: bool) -> String {
         if !session.agent.is_empty() {
             let agent = session.agent;
             Obstacle::Workspace { agent }.to_string()
-        } else if self.sessions_with_programs.contains(&session.id) {
+        } else if has_program {
             Obstacle::UnfinishedProgram.to_string()
         } else if session.migration_obstacle.is_empty() {
             "it has not been migrated; run `mcp-v8 admin engines migrate` once all nodes are upgraded"
@@ -108,23 +102,12 @@ impl UsageScanner<'_> {
 
     async fn tags(&self) -> Result<EngineDependents, sessions::Error> {
         let mut found = EngineDependents::default();
-        let all = Name::from_stored("");
-        let mut after = None;
-        loop {
-            let page = self.state.tags(&all, after.as_ref(), PAGE_ROWS_MAX).await?;
-            for tag in page.rows {
-                let name = after.insert(Name::from_stored(&tag.name));
-                if !tag.heap_id.is_empty()
-                    && let Some(commit) = self.state.commit(&tag.heap_id).await?
-                    && commit.engine_id == self.engine
-                {
-                    add(&mut found, name.owner(), name.plain(), TAG_REASON);
-                }
-            }
-            if !page.more {
-                return Ok(found);
-            }
+        for tag in self.state.engine_tags(&self.engine, LISTED_MAX).await?.rows {
+            let name = Name::from_stored(&tag.name);
+            add(&mut found, name.owner(), name.plain(), TAG_REASON);
         }
+        found.count = self.state.engine_counts(&self.engine).await?.tags;
+        Ok(found)
     }
 
     fn templates(&self) -> EngineDependents {

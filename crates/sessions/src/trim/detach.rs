@@ -18,19 +18,14 @@ use crate::{CLAIM_TIMEOUT, Error, HeapId, Inner};
 const BATCH_BYTES: usize = 2 * REPLY_BYTES_MAX;
 
 impl Inner {
-    /// Copies the responses of the plan's removed runs to their `keys`, and releases the heaps of its tasks.
+    /// Copies the responses of the plan's removed runs to their keys, and releases the heaps of its tasks.
     #[boxed]
     pub(super) async fn detach_runs(
         &self,
         plan: &TrimPlan<'_>,
-        keys: &[KeyedResponse],
         released_ms: u64,
     ) -> Result<(), Error> {
-        let keys: Vec<_> = keys
-            .iter()
-            .filter(|key| plan.keyed_heaps.contains(&key.heap_id))
-            .collect();
-        let mut keys = keys.into_iter().peekable();
+        let mut keys = plan.keys.iter().peekable();
         let mut task_batches = plan.task_ids.chunks(DETACHED_MAX).peekable();
         while keys.peek().is_some() || task_batches.peek().is_some() {
             // An erasure waits for the guard, so no erased response enters the log after that was cleaned.

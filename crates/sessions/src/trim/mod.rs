@@ -1,19 +1,20 @@
 //! Enforces the history limit on the leader. See `history_packs/DESIGN.md`.
 
 mod ancestors;
+mod descendants;
 mod detach;
 mod plan;
+mod selection;
 mod survey;
 mod template_guard;
 
-use std::collections::HashSet;
 use std::sync::Weak;
 use std::time::{Duration, Instant};
 
 use base::erased::boxed;
 use base::names::Name;
 use cluster::proto::command::Kind;
-use cluster::proto::{KeyedResponse, SessionRecord, TrimHistory};
+use cluster::proto::{SessionRecord, TrimHistory};
 use cluster::state::{Feature, PACKS_MAX};
 use common::config::HistoryConfig;
 use common::util::clock::now_ms;
@@ -23,7 +24,8 @@ use supervisor::RunLimits;
 
 pub use self::ancestors::Ancestors;
 use self::plan::TrimPlan;
-use self::survey::Survey;
+use self::selection::{Checkpoint, Selection};
+use self::survey::{Candidate, Survey};
 use self::template_guard::TemplateGuard;
 use super::{CLAIM_TIMEOUT, Error, Inner, Sessions};
 
@@ -40,84 +42,104 @@ pub(super) async fn run(
     // Trimmed runs remain for half an interval, for readers that are in progress. With the whole retention period of
     // unreferenced heaps, a session would accumulate an image for every trim.
     let backdated_ms = heap_ttl.saturating_sub(interval / 2).as_millis() as u64;
+    let mut checkpoint = None;
     loop {
         tokio::time::sleep(interval).await;
         let Some(inner) = sessions.upgrade() else {
             return;
         };
-        if inner.cluster.leads()
-            && inner
+        if !inner.cluster.leads()
+            || !inner
                 .cluster
                 .state()
                 .all_members_support(Feature::HistoryPacks)
-            && let Err(error) = (Sessions { inner })
-                .trim_all(config, backdated_ms, limits)
-                .await
         {
-            tracing::warn!(%error, "cannot enforce the history limit; will retry");
+            checkpoint = None;
+            continue;
+        }
+        let sessions = Sessions { inner };
+        match sessions
+            .trim_all(config, checkpoint.clone(), backdated_ms, limits)
+            .await
+        {
+            Ok(next) => checkpoint = next,
+            Err(error) => tracing::warn!(%error, "cannot enforce the history limit; will retry"),
         }
     }
 }
 
 impl Sessions {
+    /// Trims the histories that can have outgrown the limit since `previous`. Returns `None` if the leadership ends.
     #[boxed]
     async fn trim_all(
         &self,
         config: HistoryConfig,
+        previous: Option<Checkpoint>,
         backdated_ms: u64,
         limits: RunLimits,
-    ) -> Result<(), Error> {
+    ) -> Result<Option<Checkpoint>, Error> {
         let cluster = &self.inner.cluster;
+        let now_ms = cluster.expiry_time_ms();
         let state = cluster.linearizable(Instant::now() + CLAIM_TIMEOUT).await?;
         let mut templates = TemplateGuard::new(state);
-        let survey = Box::pin(Survey::take(state, config, cluster.expiry_time_ms())).await?;
-        let mut plans = Vec::new();
-        for candidate in &survey.candidates {
-            match TrimPlan::of(&survey, candidate).await {
-                Ok(plan) => plans.extend(plan),
-                Err(error) => log_failure(&candidate.session, &error),
-            }
-        }
-        let keyed_heaps: HashSet<_> = plans
-            .iter()
-            .flat_map(|plan| &plan.keyed_heaps)
-            .cloned()
-            .collect();
-        let keys = if keyed_heaps.is_empty() {
-            Vec::new()
-        } else {
-            state.keys_of_heaps(keyed_heaps).await?
-        };
-        for plan in plans {
-            let session = plan.session;
-            let first = plan.first;
-            let command = match self.prepare_trim(plan, &keys, backdated_ms, limits).await {
-                Ok(command) => command,
-                Err(error) => {
-                    log_failure(session, &error);
-                    continue;
-                }
-            };
+        let mut survey = Survey::new(state, config, now_ms);
+        let interval = config.trim_interval().unwrap_or_default();
+        let mut selection = Selection::new(state, previous, now_ms, survey.since_ms(), interval);
+        let mut surveyed = 0_u64;
+        while let Some(session) = Box::pin(selection.next()).await? {
             if !cluster.leads() {
-                break;
+                return Ok(None);
             }
-            if templates.needs(first).await? {
+            surveyed += 1;
+            let Some(mut candidate) = survey.candidate(session).await? else {
                 continue;
-            }
-            let session = Name::from_stored(&session.name).display_with_owner();
-            let proposal = Proposal::internal(
-                cluster,
-                Kind::TrimHistory(command),
-                Instant::now() + CLAIM_TIMEOUT,
+            };
+            let trim = self.trim(
+                &mut survey,
+                &mut candidate,
+                &mut templates,
+                backdated_ms,
+                limits,
             );
-            match proposal.applied_locally().send().await?.result {
-                Ok(_) => tracing::debug!(session, "trimmed a session's history"),
-                Err(refused) => {
-                    tracing::debug!(session, ?refused, "a session changed before its trim")
-                }
+            let is_settled = Box::pin(trim).await.unwrap_or_else(|error| {
+                log_failure(&candidate.session, &error);
+                false
+            });
+            if !is_settled || candidate.is_held_back {
+                selection.retry(candidate.session.id);
             }
         }
-        Ok(())
+        tracing::debug!(sessions = surveyed, "surveyed the histories");
+        Ok(Some(selection.finish()))
+    }
+
+    /// Returns false if a concurrent change has prevented the trim.
+    async fn trim(
+        &self,
+        survey: &mut Survey<'_>,
+        candidate: &mut Candidate,
+        templates: &mut TemplateGuard<'_>,
+        backdated_ms: u64,
+        limits: RunLimits,
+    ) -> Result<bool, Error> {
+        let cluster = &self.inner.cluster;
+        let Some(plan) = Box::pin(TrimPlan::of(survey, candidate)).await? else {
+            return Ok(true);
+        };
+        let session = Name::from_stored(&plan.session.name).display_with_owner();
+        let first = plan.first;
+        let command = self.prepare_trim(plan, backdated_ms, limits).await?;
+        if !cluster.leads() || templates.needs(first).await? {
+            return Ok(false);
+        }
+        let deadline = Instant::now() + CLAIM_TIMEOUT;
+        let proposal = Proposal::internal(cluster, Kind::TrimHistory(command), deadline);
+        let result = proposal.applied_locally().send().await?.result;
+        match &result {
+            Ok(_) => tracing::debug!(session, "trimmed a session's history"),
+            Err(refused) => tracing::debug!(session, ?refused, "a session changed before its trim"),
+        }
+        Ok(result.is_ok())
     }
 
     /// Makes the plan's first commit, and all keys and tasks, independent of the runs that it removes.
@@ -125,7 +147,6 @@ impl Sessions {
     async fn prepare_trim(
         &self,
         mut plan: TrimPlan<'_>,
-        keys: &[KeyedResponse],
         backdated_ms: u64,
         limits: RunLimits,
     ) -> Result<TrimHistory, Error> {
@@ -146,7 +167,7 @@ impl Sessions {
         }
         Box::pin(self.inner.ensure_image(plan.first)).await?;
         let released_ms = || now_ms().saturating_sub(backdated_ms);
-        self.inner.detach_runs(&plan, keys, released_ms()).await?;
+        self.inner.detach_runs(&plan, released_ms()).await?;
         Ok(TrimHistory {
             session_id: plan.session.id.clone(),
             fence: self.fence_for_trim(plan.session).await?,

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
 use base::erased::boxed;
-use cluster::proto::{CommitRecord, Contributors, SessionRecord};
+use cluster::proto::{CommitRecord, Contributors, KeyedResponse, SessionRecord};
 use common::caller::Owner;
 use serde::Deserialize;
 use storage::BlobId;
@@ -25,15 +25,18 @@ pub(super) struct TrimPlan<'a> {
     /// The blobs of file contents that the removed commits list.
     pub packs: BTreeSet<Vec<u8>>,
     pub contributors: Contributors,
-    /// The removed heaps on which idempotency keys may depend.
-    pub keyed_heaps: HashSet<Vec<u8>>,
+    /// The idempotency keys that depend on removed heaps.
+    pub keys: Vec<KeyedResponse>,
     /// The finished tasks that hold removed heaps.
     pub task_ids: Vec<String>,
 }
 
 impl<'a> TrimPlan<'a> {
     /// Returns `None` if the session has nothing to release.
-    pub async fn of(survey: &Survey<'_>, candidate: &'a Candidate) -> Result<Option<Self>, Error> {
+    pub async fn of(
+        survey: &mut Survey<'_>,
+        candidate: &'a mut Candidate,
+    ) -> Result<Option<Self>, Error> {
         let Some(first) = survey.first_retained(candidate).await? else {
             return Ok(None);
         };
@@ -42,7 +45,7 @@ impl<'a> TrimPlan<'a> {
             first: HeapId::of_commit(&first)?,
             packs: BTreeSet::new(),
             contributors: Contributors::default(),
-            keyed_heaps: HashSet::new(),
+            keys: Vec::new(),
             task_ids: Vec::new(),
         };
         let mut is_in_template = false;
@@ -52,21 +55,25 @@ impl<'a> TrimPlan<'a> {
             plan.contributors.include(commit.contributors.as_ref());
             is_in_template |= commit.heap_id == first.template_heap();
             if !is_in_template && commit.heap_id != first.heap_id {
-                plan.add_removed(survey, commit);
+                plan.add_removed(survey, commit).await?;
             }
         }
         Ok(Some(plan))
     }
 
-    fn add_removed(&mut self, survey: &Survey<'_>, commit: CommitRecord) {
+    async fn add_removed(
+        &mut self,
+        survey: &Survey<'_>,
+        commit: CommitRecord,
+    ) -> Result<(), Error> {
         if survey.can_detach {
             self.task_ids
-                .extend(survey.tasks_holding(&commit, self.session));
-            if survey.is_keyed(&commit) {
-                self.keyed_heaps.insert(commit.heap_id);
-            }
+                .extend(survey.tasks_holding(&commit, self.session).await?);
+            self.keys
+                .extend(survey.state.heap_keys(&commit.heap_id).await?);
         }
         self.packs.extend(commit.packs);
+        Ok(())
     }
 }
 

@@ -2,16 +2,22 @@
 //!
 //! Trimming at a commit shortens the history of all its descendants. Two histories can only meet at a commit with
 //! several references, a *junction*, so the survey records for each junction the oldest run that is needed through it.
+//! It looks for the other holders only at the junctions of a history that exceeds the limit.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
-use base::names::Name;
 use cluster::proto::{CommitRecord, SessionRecord, TaskRecord, TaskState};
-use cluster::state::{Feature, PAGE_ROWS_MAX, StateReader};
+use cluster::state::{Feature, StateReader};
 use common::config::HistoryConfig;
 
 use super::ancestors::Ancestors;
+use super::descendants::Descendants;
 use crate::Error;
+
+/// The survey forgets its findings between two sessions once it has this many.
+const JUNCTIONS_MAX: usize = 65_536;
+/// No holder can need an older run than this.
+const FIRST_RUN: u64 = 1;
 
 /// The part of a history that its holder needs. It always includes the newest commit.
 #[derive(Clone, Copy)]
@@ -33,203 +39,180 @@ pub(super) struct Candidate {
     pub session: SessionRecord,
     /// The number of the oldest run within the limit.
     oldest: u64,
+    /// Something else needs an older run, and may release it without any change to this session.
+    pub is_held_back: bool,
 }
 
 pub(super) struct Survey<'a> {
     pub state: &'a StateReader,
-    pub candidates: Vec<Candidate>,
+    limit: Window,
     /// The number of the oldest needed run, by junction.
     junctions: HashMap<Vec<u8>, u64>,
-    /// Sorted prefixes of the heaps that idempotency keys refer to. A collision only retains more.
-    keyed: Vec<[u8; 8]>,
+    /// The junctions whose holders, and those of all their descendants, are in `junctions`.
+    explored: HashSet<Vec<u8>>,
+    has_templates: bool,
     /// Whether all members can detach keys and tasks from trimmed runs.
     pub can_detach: bool,
-    /// The finished tasks of sessions, by the last run in the session's history that each one holds.
-    finished_tasks: HashMap<Vec<u8>, Vec<FinishedTask>>,
 }
 
-struct FinishedTask {
-    id: String,
-    /// `None` for a task without steps, whose commit names its session.
-    session_id: Option<Vec<u8>>,
+/// Whether `commit` is the last run in the session's history that a finished task of that session holds.
+fn is_finished_at(task: &TaskRecord, commit: &CommitRecord, session: &SessionRecord) -> bool {
+    let is_finished = matches!(
+        task.state(),
+        TaskState::Succeeded | TaskState::Failed | TaskState::Cancelled | TaskState::Dead
+    );
+    let heap = match &task.program {
+        // Its heap is the only copy of its changes.
+        Some(program) if program.session_moved_on => return false,
+        Some(program) if task.heap_id.is_empty() || task.state() == TaskState::Cancelled => {
+            &program.session_heap
+        }
+        _ => &task.heap_id,
+    };
+    // The commit of a task without steps names its session.
+    let session_id = task
+        .program
+        .as_ref()
+        .map_or(&commit.session_id, |program| &program.session_id);
+    is_finished
+        && task.trimmed.is_none()
+        && !task.session.is_empty()
+        && *heap == commit.heap_id
+        && *session_id == session.id
+}
+
+/// The number of runs that a task needs of the history of `heap`, or 0.
+fn runs_needed(task: &TaskRecord, heap: &[u8]) -> u64 {
+    let mut needs = vec![(&task.parent_heap, 1)];
+    if let Some(program) = &task.program {
+        // A window that reached the previous task's run would chain all of a session's tasks together.
+        let steps = program.steps.max(1);
+        needs.extend([
+            (&program.heap_id, steps),
+            (&program.earlier_heap, steps),
+            (&task.heap_id, program.steps.saturating_add(1)),
+        ]);
+    }
+    let own = needs.into_iter().filter(|(held, _)| *held == heap);
+    own.map(|(_, runs)| runs).max().unwrap_or(0)
 }
 
 impl<'a> Survey<'a> {
-    /// Reads the sessions first. The keys and tasks behind the commits that they had then are therefore all found.
-    pub async fn take(
-        state: &'a StateReader,
-        config: HistoryConfig,
-        now_ms: u64,
-    ) -> Result<Self, Error> {
-        let mut survey = Self {
+    pub fn new(state: &'a StateReader, config: HistoryConfig, now_ms: u64) -> Self {
+        Self {
             state,
-            candidates: Vec::new(),
+            limit: Window {
+                runs: config.runs_max().unwrap_or(u64::MAX),
+                since_ms: config
+                    .age_ms_max()
+                    .map_or(0, |age| now_ms.saturating_sub(age)),
+            },
             junctions: HashMap::new(),
-            keyed: Vec::new(),
+            explored: HashSet::new(),
+            has_templates: false,
             can_detach: state.all_members_support(Feature::CompleteTrims),
-            finished_tasks: HashMap::new(),
-        };
-        let limit = Window {
-            runs: config.runs_max().unwrap_or(u64::MAX),
-            since_ms: config
-                .age_ms_max()
-                .map_or(0, |age| now_ms.saturating_sub(age)),
-        };
-        survey.add_sessions(limit).await?;
-        if survey.candidates.is_empty() {
-            return Ok(survey);
         }
-        survey.keyed = state.keyed_id_prefixes().await?;
-        survey.add_tasks().await?;
-        survey.add_agents().await?;
-        survey.add_tags().await?;
-        let templates: Vec<_> = state
-            .templates()
-            .all()
-            .map(|record| record.heap_id.clone())
-            .collect();
-        for heap in templates {
-            // A rebuild replays all runs.
-            survey.retain(&heap, Window::ALL).await?;
-        }
-        Ok(survey)
     }
 
-    async fn add_sessions(&mut self, limit: Window) -> Result<(), Error> {
-        let all = Name::from_stored("");
-        let mut after = None;
+    /// The time of the oldest run within the age limit, in Unix milliseconds.
+    pub fn since_ms(&self) -> u64 {
+        self.limit.since_ms
+    }
+
+    /// Returns `None` if a session's history is within the limit. The keys and tasks are read later, so those behind
+    /// the commits that the session has now are all found.
+    pub async fn candidate(&mut self, session: SessionRecord) -> Result<Option<Candidate>, Error> {
+        if self.junctions.len() + self.explored.len() > JUNCTIONS_MAX {
+            self.junctions.clear();
+            self.explored.clear();
+            self.has_templates = false;
+        }
+        if !session.agent.is_empty() {
+            return Ok(None);
+        }
+        let oldest = self.retain(&session.heap_id, self.limit).await?;
+        Ok(oldest.map(|oldest| Candidate {
+            session,
+            oldest,
+            is_held_back: false,
+        }))
+    }
+
+    /// Returns the number of the oldest run that any holder needs through a junction. The caller has come from
+    /// `child`, and has called this for each junction on its way.
+    async fn needed_through(&mut self, junction: &[u8], child: &[u8]) -> Result<u64, Error> {
+        if !std::mem::replace(&mut self.has_templates, true) {
+            let templates = self.state.templates();
+            let heaps: Vec<_> = templates
+                .all()
+                .map(|record| record.heap_id.clone())
+                .collect();
+            for heap in heaps {
+                // A rebuild replays all runs.
+                let retained = self.retain(&heap, Window::ALL).await;
+                retained.inspect_err(|_| self.has_templates = false)?;
+            }
+        }
+        let mut descendants = Descendants::of(self.state, junction);
         loop {
-            let page = self
-                .state
-                .sessions(&all, after.as_ref(), PAGE_ROWS_MAX)
-                .await?;
-            for session in page.rows {
-                after = Some(Name::from_stored(&session.name));
-                let window = if session.agent.is_empty() {
-                    limit
-                } else {
-                    Window::ALL
-                };
-                if let Some(oldest) = self.retain(&session.heap_id, window).await? {
-                    self.candidates.push(Candidate { session, oldest });
-                }
+            let needed = self.junctions.get(junction).copied().unwrap_or(u64::MAX);
+            if needed <= FIRST_RUN {
+                return Ok(needed);
             }
-            if !page.more {
-                return Ok(());
+            let Some(heap) = descendants.next().await? else {
+                self.explored.insert(junction.to_vec());
+                return Ok(needed);
+            };
+            if heap == child || self.explored.contains(&heap) {
+                descendants.skip_children();
+            } else {
+                self.add_holders(&heap).await?;
             }
         }
     }
 
-    async fn add_tasks(&mut self) -> Result<(), Error> {
-        let mut after: Option<String> = None;
-        loop {
-            let page = self.state.tasks(after.as_deref(), PAGE_ROWS_MAX).await?;
-            for task in page.rows {
-                self.retain(&task.parent_heap, Window::latest(1)).await?;
-                if let Some(program) = &task.program {
-                    // A window that reached the previous task's run would chain all of a session's tasks together.
-                    for heap in [&program.heap_id, &program.earlier_heap] {
-                        self.retain(heap, Window::latest(program.steps)).await?;
-                    }
-                    self.retain(
-                        &task.heap_id,
-                        Window::latest(program.steps.saturating_add(1)),
-                    )
-                    .await?;
-                }
-                self.add_if_finished(&task);
-                after = Some(task.id);
-            }
-            if !page.more {
-                return Ok(());
-            }
+    async fn add_holders(&mut self, heap: &[u8]) -> Result<(), Error> {
+        let holders = self.state.heap_holders(heap.to_vec()).await?;
+        let author = self.state.session(&holders.author).await?;
+        let author = author.filter(|author| author.heap_id == heap);
+        // The turns that a forked agent has inherited name ancestors of its heap.
+        if holders.has_agent
+            || author
+                .as_ref()
+                .is_some_and(|author| !author.agent.is_empty())
+        {
+            return self.retain(heap, Window::ALL).await.map(drop);
         }
-    }
-
-    fn add_if_finished(&mut self, task: &TaskRecord) {
-        let is_finished = matches!(
-            task.state(),
-            TaskState::Succeeded | TaskState::Failed | TaskState::Cancelled | TaskState::Dead
-        );
-        let heap = match &task.program {
-            // Its heap is the only copy of its changes.
-            Some(program) if program.session_moved_on => return,
-            Some(program) if task.heap_id.is_empty() || task.state() == TaskState::Cancelled => {
-                &program.session_heap
-            }
-            _ => &task.heap_id,
-        };
-        if is_finished && task.trimmed.is_none() && !task.session.is_empty() && !heap.is_empty() {
-            self.finished_tasks
-                .entry(heap.clone())
-                .or_default()
-                .push(FinishedTask {
-                    id: task.id.clone(),
-                    session_id: task
-                        .program
-                        .as_ref()
-                        .map(|program| program.session_id.clone()),
-                });
+        if holders.has_session || author.is_some() {
+            self.retain(heap, self.limit).await?;
         }
+        let mut runs = u64::from(holders.has_tag);
+        if holders.has_task {
+            let mut include = |task: TaskRecord| runs = runs.max(runs_needed(&task, heap));
+            self.state.visit_heap_tasks(heap, &mut include).await?;
+        }
+        if runs > 0 {
+            self.retain(heap, Window::latest(runs)).await?;
+        }
+        Ok(())
     }
 
     /// The ids of a session's finished tasks that hold `commit` and no later run of the session.
-    pub(crate) fn tasks_holding(
+    pub(crate) async fn tasks_holding(
         &self,
         commit: &CommitRecord,
         session: &SessionRecord,
-    ) -> Vec<String> {
-        let tasks = self
-            .finished_tasks
-            .get(&commit.heap_id)
-            .into_iter()
-            .flatten();
-        tasks
-            .filter(|task| *task.session_id.as_ref().unwrap_or(&commit.session_id) == session.id)
-            .map(|task| task.id.clone())
-            .collect()
-    }
-
-    /// Whether an idempotency key may depend on the commit.
-    pub(crate) fn is_keyed(&self, commit: &CommitRecord) -> bool {
-        let prefix = commit.heap_id.first_chunk::<8>();
-        prefix.is_some_and(|prefix| self.keyed.binary_search(prefix).is_ok())
-    }
-
-    async fn add_agents(&mut self) -> Result<(), Error> {
-        let mut after: Option<(u64, String)> = None;
-        loop {
-            let cursor = after
-                .as_ref()
-                .map(|(created_ms, id)| (*created_ms, &id[..]));
-            let page = self
-                .state
-                .newest_agents(None, cursor, PAGE_ROWS_MAX)
-                .await?;
-            for agent in page.rows {
-                // The turns that a forked agent has inherited name ancestors of this heap.
-                self.retain(&agent.history_heap, Window::ALL).await?;
-                after = Some((agent.created_ms, agent.id));
+    ) -> Result<Vec<String>, Error> {
+        let mut ids = Vec::new();
+        let mut collect = |task: TaskRecord| {
+            if is_finished_at(&task, commit, session) {
+                ids.push(task.id);
             }
-            if !page.more {
-                return Ok(());
-            }
-        }
-    }
-
-    async fn add_tags(&mut self) -> Result<(), Error> {
-        let all = Name::from_stored("");
-        let mut after = None;
-        loop {
-            let page = self.state.tags(&all, after.as_ref(), PAGE_ROWS_MAX).await?;
-            for tag in page.rows {
-                self.retain(&tag.heap_id, Window::latest(1)).await?;
-                after = Some(Name::from_stored(&tag.name));
-            }
-            if !page.more {
-                return Ok(());
-            }
-        }
+        };
+        self.state
+            .visit_heap_tasks(&commit.heap_id, &mut collect)
+            .await?;
+        Ok(ids)
     }
 
     /// Protects a window of a heap's history. If there are earlier runs, returns the number of the window's oldest.
@@ -270,13 +253,14 @@ impl<'a> Survey<'a> {
 
     /// Returns the commit that should become the first of a session's history, unless nothing can be released.
     pub(crate) async fn first_retained(
-        &self,
-        candidate: &Candidate,
+        &mut self,
+        candidate: &mut Candidate,
     ) -> Result<Option<CommitRecord>, Error> {
         let mut ancestors = Ancestors::of(self.state, &candidate.session.heap_id);
         let mut oldest = candidate.oldest;
         let mut needed_by_others = u64::MAX;
         let mut first: Option<CommitRecord> = None;
+        let mut child = Vec::new();
         while let Some(commit) = ancestors.next().await? {
             if first
                 .as_ref()
@@ -284,14 +268,17 @@ impl<'a> Survey<'a> {
             {
                 break;
             }
-            if let Some(needed) = self.junctions.get(&commit.heap_id) {
-                needed_by_others = needed_by_others.min(*needed);
+            let is_undecided = first.is_none() || !self.can_detach;
+            if commit.references > 1 && needed_by_others > FIRST_RUN && is_undecided {
+                let needed = self.needed_through(&commit.heap_id, &child).await?;
+                needed_by_others = needed_by_others.min(needed);
             }
+            child.clone_from(&commit.heap_id);
             if commit.has_incomplete_contributors() {
                 needed_by_others = 0;
             }
             // A key holds no reference, so without its own copy of the response, its run must stay in the history.
-            if !self.can_detach && self.is_keyed(&commit) {
+            if !self.can_detach && !self.state.heap_keys(&commit.heap_id).await?.is_empty() {
                 oldest = oldest.min(commit.number);
                 first = None;
             }
@@ -306,6 +293,10 @@ impl<'a> Survey<'a> {
                 break;
             }
         }
+        let is_complete = first
+            .as_ref()
+            .is_some_and(|first| first.number == candidate.oldest);
+        candidate.is_held_back = !is_complete && oldest.min(needed_by_others) < candidate.oldest;
         Ok(first.filter(|first| !first.is_trimmed() && first.parent != first.template_heap()))
     }
 }

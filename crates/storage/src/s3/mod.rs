@@ -54,7 +54,17 @@ impl BlobStore for S3Blobs {
     }
 
     async fn list(&self) -> Result<Vec<StoredBlob>, BlobError> {
-        let stored = self.bucket.list(FOLDER).await?.into_iter();
+        self.list_folder(FOLDER).await
+    }
+
+    async fn list_shard(&self, shard: u8) -> Result<Vec<StoredBlob>, BlobError> {
+        self.list_folder(&format!("{FOLDER}{shard:02x}/")).await
+    }
+}
+
+impl S3Blobs {
+    async fn list_folder(&self, folder: &str) -> Result<Vec<StoredBlob>, BlobError> {
+        let stored = self.bucket.list(folder).await?.into_iter();
         let stored = stored.filter_map(|object| {
             let (_, name) = object.key.rsplit_once('/')?;
             Some(StoredBlob {

@@ -16,6 +16,8 @@ const EXPORTS_MAX: usize = 3;
 pub(super) struct MissingEngines {
     pub ids: BTreeSet<Vec<u8>>,
     pub sessions: Vec<String>,
+    /// The number of further sessions, which are too many to name.
+    pub unnamed_sessions: u64,
 }
 
 /// Stores the pending engines if the cluster has a quorum, and exports the state. Also returns the export's log index.
@@ -58,21 +60,20 @@ async fn find_users(
             .ids
             .extend(unstored.get(&template.engine_id).cloned());
     }
-    let all = Name::from_stored("");
-    let mut after = None;
-    loop {
-        let page = state.sessions(&all, after.as_ref(), PAGE_ROWS_MAX).await?;
-        after = page.rows.last().map(|last| Name::from_stored(&last.name));
-        for session in page.rows {
-            if unstored.contains(&session.engine_id) {
-                missing
-                    .sessions
-                    .push(Name::from_stored(&session.name).display_with_owner());
-                missing.ids.insert(session.engine_id);
-            }
+    for engine in unstored {
+        let count = state.engine_counts(engine).await?.sessions;
+        if count > 0 {
+            missing.ids.insert(engine.clone());
         }
-        if !page.more {
-            return Ok(missing);
-        }
+        let named = state
+            .engine_sessions(engine, None, PAGE_ROWS_MAX)
+            .await?
+            .rows;
+        missing.unnamed_sessions += count.saturating_sub(named.len() as u64);
+        let names = named.iter().map(|session| Name::from_stored(&session.name));
+        missing
+            .sessions
+            .extend(names.map(|name| name.display_with_owner()));
     }
+    Ok(missing)
 }

@@ -74,6 +74,11 @@ impl Backups {
         }
     }
 
+    /// Returns the long operations on this node. A backup that has sent nothing yet waits for some of them.
+    pub fn operations(&self) -> Vec<cluster::proto::OperationProgress> {
+        self.cluster.state().operations()
+    }
+
     /// Streams a backup of the current state, omitting the data of the blobs in `have`. If the backup fails, the
     /// last item is an error. With `allow_partial`, a lost blob is omitted instead.
     pub fn save(

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use base::erased::spawn_blocking;
 use bytes::Bytes;
-use cluster::archive::SnapshotSummary;
 use cluster::proto::backup_record::Record;
-use cluster::proto::{BackupBlob, BackupEnd, BackupHeader, BackupLosses, BackupRecord};
-use cluster::state::Feature;
+use cluster::proto::{BackupBlob, BackupEnd, BackupHeader, BackupLosses, BackupRecord, BlobRecord};
+use cluster::state::{Feature, PAGE_ROWS_MAX, SnapshotBlobs};
 use common::util::clock::now_ms;
 use common::util::record_file::Encoder;
 use storage::BlobId;
@@ -45,11 +44,18 @@ pub(super) async fn save(
         return Err(Error::EnginesPending);
     }
     let read = file.clone();
-    let contents = spawn_blocking(move || SnapshotSummary::of(&read)).await;
-    let contents = contents.expect("reading a snapshot should not panic")?;
+    let local = backups.cluster.state();
+    let operation = local.start_operation(
+        "checking a backup's snapshot",
+        local.counts().values().sum(),
+        "rows",
+    );
+    let blobs = spawn_blocking(move || SnapshotBlobs::open(&read, &operation)).await;
+    let blobs = blobs.expect("reading a snapshot should not panic")?;
     let mut writer = Writer {
         encoder: Encoder::new(MAGIC),
         out,
+        operation: local.start_operation("sending a backup", 0, "bytes"),
     };
     let header = BackupHeader {
         cluster_id: cluster_id.to_vec(),
@@ -57,7 +63,7 @@ pub(super) async fn save(
         created_ms: now_ms(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         state_bytes: file.size(),
-        blobs: contents.blobs.len() as u64,
+        blobs: blobs.count(),
     };
     if !writer.write(Record::Header(header)).await {
         return Ok(());
@@ -80,7 +86,11 @@ pub(super) async fn save(
         }
     }
     let mut lost = BTreeSet::new();
-    for record in contents.blobs {
+    let mut records = BlobRecords {
+        source: Some(blobs),
+        page: Vec::new().into_iter(),
+    };
+    while let Some(record) = records.next().await? {
         renew(backups, &mut pin).await;
         let id = BlobId::try_from(&record.hash[..]).map_err(|_| {
             let fault = cluster::state::SnapshotFault::Row;
@@ -174,7 +184,7 @@ async fn losses(
             .into_iter()
             .filter(|name| !named.contains(name)),
     );
-    let session_count = sessions.len() as u64;
+    let session_count = sessions.len() as u64 + engines.unnamed_sessions;
     sessions.truncate(SESSIONS_NAMED_MAX);
     Ok(BackupLosses {
         blobs: lost.len() as u64,
@@ -198,7 +208,28 @@ async fn renew(backups: &Backups, pin: &mut CollectionPin) {
     }
 }
 
+/// The blob records of the backup's snapshot, a page at a time.
+struct BlobRecords {
+    source: Option<SnapshotBlobs>,
+    page: std::vec::IntoIter<BlobRecord>,
+}
+
+impl BlobRecords {
+    async fn next(&mut self) -> Result<Option<BlobRecord>, Error> {
+        if self.page.as_slice().is_empty()
+            && let Some(mut source) = self.source.take()
+        {
+            let read = spawn_blocking(move || (source.read(PAGE_ROWS_MAX), source)).await;
+            let (page, source) = read.expect("reading a snapshot should not panic");
+            self.page = page?.into_iter();
+            self.source = Some(source);
+        }
+        Ok(self.page.next())
+    }
+}
+
 struct Writer<'a> {
+    operation: cluster::state::Operation,
     encoder: Encoder,
     out: &'a ChunkSender,
 }
@@ -209,6 +240,7 @@ impl Writer<'_> {
         let bytes = self.encoder.record(&BackupRecord {
             record: Some(record),
         });
+        self.operation.advance(bytes.len() as u64);
         self.out.send(Ok(bytes)).await.is_ok()
     }
 }

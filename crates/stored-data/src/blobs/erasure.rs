@@ -12,7 +12,7 @@ use cluster::proto::{BlobRecord, BlobVersion, DiscardBlobs, Reason};
 use cluster::state::{PAGE_ROWS_MAX, PURGED_MAX};
 use common::util::backoff::Backoff;
 use futures::future::join_all;
-use storage::{BlobId, BlobStore as _};
+use storage::{BlobId, BlobStore};
 
 use super::fence::Witnesses;
 use super::{Blobs, BucketStorage, Error};
@@ -90,12 +90,16 @@ impl Blobs {
     /// Removes this node's copies that have no record.
     #[boxed]
     pub async fn erase_local_orphans(&self, deadline: Instant) -> Result<(), BlobErasureError> {
+        // In this order, a copy that is quarantined meanwhile is still found.
+        let mut orphans = self.list_without_record(&self.0.local).await?;
         let local = Arc::clone(&self.0.local);
-        let listed = spawn_blocking(move || local.list_with_damaged_blocking()).await;
-        let listed = listed
+        let damaged = spawn_blocking(move || local.list_damaged_blocking()).await;
+        let damaged = damaged
             .expect("listing blobs does not panic")
             .map_err(Error::from)?;
-        let orphans = self.without_record(Vec::from_iter(listed)).await?;
+        orphans.extend(self.without_record(Vec::from_iter(damaged)).await?);
+        orphans.sort_unstable();
+        orphans.dedup();
         self.erase(Target::LocalCopy, orphans, deadline).await
     }
 
@@ -105,9 +109,21 @@ impl Blobs {
         let Some(bucket) = &self.0.bucket else {
             return Ok(Vec::new());
         };
-        let listed = bucket.blobs.list().await?;
-        let ids = listed.iter().map(|blob| blob.id).collect();
-        self.without_record(ids).await
+        self.list_without_record(&bucket.blobs).await
+    }
+
+    async fn list_without_record(&self, store: &impl BlobStore) -> Result<Vec<BlobId>, Error> {
+        let mut orphans = Vec::new();
+        for shard in self.shards() {
+            let ids = shard
+                .list(store)
+                .await?
+                .iter()
+                .map(|blob| blob.id)
+                .collect();
+            orphans.extend(self.without_record(ids).await?);
+        }
+        Ok(orphans)
     }
 
     /// Removes the result of [`Self::bucket_orphans`]. The log must have been archived since that call, or a restore

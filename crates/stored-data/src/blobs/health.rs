@@ -47,8 +47,14 @@ impl Blobs {
     pub async fn health(&self) -> BlobHealth {
         let is_current = self.catch_up(STEP_TIMEOUT).await;
         let blobs = self.clone();
+        // A large store is scanned by the maintenance rounds, because a status must not take longer as data is added.
+        let scan_age_max = if self.has_many() {
+            Duration::MAX
+        } else {
+            SCAN_AGE_MAX
+        };
         // Spawned, so that a scan which exceeds the time limit is not wasted.
-        let refresh = erased::spawn(async move { blobs.refresh_inventory(SCAN_AGE_MAX).await });
+        let refresh = erased::spawn(async move { blobs.refresh_inventory(scan_age_max).await });
         let refreshed = tokio::time::timeout(STEP_TIMEOUT, refresh).await;
         BlobHealth {
             known: is_current && matches!(refreshed, Ok(Ok(Ok(())))),

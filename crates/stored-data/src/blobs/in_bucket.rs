@@ -16,6 +16,7 @@ use storage::{
 };
 
 use super::maintenance::{GRACE, STEP_TIMEOUT};
+use super::shards::Shard;
 use super::skipped::SkippedFailure;
 use super::{Blobs, Error, MaintenanceStats};
 use crate::archive_progress::ArchiveProgress;
@@ -144,10 +145,18 @@ impl Blobs {
         if !self.0.cluster.leads() {
             return Ok(());
         }
-        let listing = self.list_by_record(&bucket.blobs, GRACE).await?;
-        let uploaded = self.upload_missing(bucket, &listing.recorded, upkeep).await;
+        let mut uploaded = Ok(());
+        let mut orphans = Vec::new();
+        for shard in self.shards() {
+            let listing = self.list_by_record(&bucket.blobs, shard, GRACE).await?;
+            uploaded = uploaded.and(
+                self.upload_missing(bucket, shard, &listing.recorded, upkeep)
+                    .await,
+            );
+            orphans.extend(listing.orphans);
+        }
         let verified = self.verify_bucket(bucket, upkeep).await;
-        let swept = self.sweep_bucket(bucket, listing.orphans, upkeep).await;
+        let swept = self.sweep_bucket(bucket, orphans, upkeep).await;
         uploaded.and(verified).and(swept)
     }
 
@@ -182,6 +191,7 @@ impl Blobs {
     async fn upload_missing(
         &self,
         bucket: &BucketStorage,
+        shard: Shard,
         there: &[StoredBlob],
         upkeep: &mut MaintenanceStats,
     ) -> Result<(), Error> {
@@ -191,7 +201,7 @@ impl Blobs {
         let mut after = None::<Vec<u8>>;
         loop {
             let state = self.0.cluster.state();
-            let page = state.blobs(after.as_deref(), PAGE_ROWS_MAX).await?;
+            let page = shard.records(state, after).await?;
             for (id, bytes) in page.rows.iter().filter_map(in_bucket) {
                 if there.get(&id) == Some(&bytes) {
                     continue;

@@ -11,6 +11,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::inventory::Condition;
 use super::repair::RepairScope;
+use super::shards::Shard;
 use super::skipped::SkippedFailure;
 use super::{Blobs, Error, Inner, MaintenanceRound};
 
@@ -89,8 +90,10 @@ impl Blobs {
     /// As for [`Self::run_maintenance`].
     #[boxed]
     pub async fn check(&self) -> Result<MaintenanceStats, Error> {
-        for blob in self.0.local.list().await? {
-            self.verify_copy(blob.id).await;
+        for shard in self.shards() {
+            for blob in shard.list(&self.0.local).await? {
+                self.verify_copy(blob.id).await;
+            }
         }
         self.run_maintenance(GRACE).await
     }
@@ -134,18 +137,25 @@ impl Blobs {
         grace: Duration,
         upkeep: &mut MaintenanceStats,
     ) -> Result<(), Error> {
-        let listing = self.list_by_record(&self.0.local, grace).await?;
-        self.remove_orphans(&self.0.local, listing.orphans, grace, upkeep)
-            .await
+        let mut outcome = Ok(());
+        for shard in self.shards() {
+            let listing = self.list_by_record(&self.0.local, shard, grace).await?;
+            outcome = outcome.and(
+                self.remove_orphans(&self.0.local, listing.orphans, grace, upkeep)
+                    .await,
+            );
+        }
+        outcome
     }
 
     pub(super) async fn list_by_record(
         &self,
         store: &impl BlobStore,
+        shard: Shard,
         grace: Duration,
     ) -> Result<BlobListing, Error> {
         // Files are listed before the state is read, so an old file without a record was abandoned or deleted.
-        let listed = store.list().await?;
+        let listed = shard.list(store).await?;
         let deadline = Instant::now() + STEP_TIMEOUT;
         let state = self.0.cluster.linearizable(deadline).await?;
         let mut listing = BlobListing::default();

@@ -24,6 +24,7 @@ mod reference_guard;
 mod remote;
 mod repair;
 mod scrub;
+mod shards;
 mod skipped;
 mod status;
 

@@ -3,7 +3,7 @@
 use std::sync::Weak;
 use std::time::Duration;
 
-use storage::{BlobId, BlobStore as _};
+use storage::BlobId;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{BlobOptions, Blobs, Inner};
@@ -23,24 +23,31 @@ pub(super) async fn scrub_loop(service: Weak<Inner>, options: BlobOptions) {
     loop {
         sleep_until(next_pass).await;
         next_pass = Instant::now() + interval;
-        let Some(local) = service.upgrade().map(|inner| inner.local.clone()) else {
+        let Some(blobs) = service.upgrade().map(Blobs) else {
             return;
         };
-        let mut files = local.list().await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot list the blobs to scrub");
-            Vec::new()
-        });
-        files.sort_unstable_by_key(|file| (file.id < first, file.id));
-        for file in files {
-            match service.upgrade().map(Blobs) {
-                Some(blobs) => blobs.verify_copy(file.id).await,
-                None => return,
+        let local = blobs.0.local.clone();
+        let mut shards = blobs.shards();
+        drop(blobs);
+        let first_shard = usize::from(first.0[0]) % shards.len();
+        shards.rotate_left(first_shard);
+        for shard in shards {
+            let mut files = shard.list(&local).await.unwrap_or_else(|error| {
+                tracing::warn!(%error, "cannot list the blobs to scrub");
+                Vec::new()
+            });
+            files.sort_unstable_by_key(|file| (file.id < first, file.id));
+            for file in files {
+                match service.upgrade().map(Blobs) {
+                    Some(blobs) => blobs.verify_copy(file.id).await,
+                    None => return,
+                }
+                let cost_bytes = file.bytes.max(FILE_COST_BYTES_MIN);
+                sleep(Duration::from_secs_f64(
+                    cost_bytes as f64 / options.scrub.read_bytes_per_sec() as f64,
+                ))
+                .await;
             }
-            let cost_bytes = file.bytes.max(FILE_COST_BYTES_MIN);
-            sleep(Duration::from_secs_f64(
-                cost_bytes as f64 / options.scrub.read_bytes_per_sec() as f64,
-            ))
-            .await;
         }
         // The listing does not show deleted files.
         if let Some(blobs) = service.upgrade().map(Blobs)

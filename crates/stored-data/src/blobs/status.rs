@@ -3,8 +3,7 @@
 use std::collections::HashSet;
 use std::time::{Duration, SystemTime};
 
-use cluster::state::PAGE_ROWS_MAX;
-use storage::{BlobId, BlobStore as _};
+use storage::BlobId;
 
 use super::inventory::{Condition, PendingBlob};
 use super::{Blobs, Error, MaintenanceStats};
@@ -85,32 +84,34 @@ impl Blobs {
         let inner = &*self.0;
         let state = inner.cluster.state();
         self.catch_up(CATCH_UP_TIMEOUT).await;
-        let listed = inner.local.list().await?;
         let mut standing = BlobsStatus {
-            here: listed.len() as u64,
-            here_bytes: listed.iter().map(|blob| blob.bytes).sum(),
             damaged_here: inner.local.damaged().await?,
             last_round: *inner.last_round.borrow(),
             ..BlobsStatus::default()
         };
-        let mut here: HashSet<BlobId> = listed.into_iter().map(|blob| blob.id).collect();
-        let mut after: Option<Vec<u8>> = None;
-        loop {
-            let page = state.blobs(after.as_deref(), PAGE_ROWS_MAX).await?;
-            for record in &page.rows {
-                if let Ok(id) = BlobId::try_from(&record.hash[..]) {
-                    here.remove(&id);
+        for shard in self.shards() {
+            let listed = shard.list(&inner.local).await?;
+            standing.here += listed.len() as u64;
+            standing.here_bytes += listed.iter().map(|blob| blob.bytes).sum::<u64>();
+            let mut here: HashSet<BlobId> = listed.into_iter().map(|blob| blob.id).collect();
+            let mut after: Option<Vec<u8>> = None;
+            loop {
+                let page = shard.records(state, after).await?;
+                for record in &page.rows {
+                    if let Ok(id) = BlobId::try_from(&record.hash[..]) {
+                        here.remove(&id);
+                    }
+                    standing.blobs += 1;
+                    standing.bytes += record.size;
+                    standing.in_bucket += u64::from(record.in_bucket);
                 }
-                standing.blobs += 1;
-                standing.bytes += record.size;
-                standing.in_bucket += u64::from(record.in_bucket);
+                after = page.rows.last().map(|record| record.hash.clone());
+                if !page.more {
+                    break;
+                }
             }
-            after = page.rows.last().map(|record| record.hash.clone());
-            if !page.more {
-                break;
-            }
+            standing.unknown_here += here.len() as u64;
         }
-        standing.unknown_here = here.len() as u64;
         self.refresh_inventory(Duration::ZERO).await?;
         let node = inner.cluster.node().unwrap_or_default();
         let inventory = inner.inventory.lock();

@@ -1,19 +1,17 @@
 //! Operator commands that list engines and change their state.
 
-use std::collections::BTreeMap;
 use std::time::Instant;
 
 use base::names::Name;
 use cluster::proto::command::Kind;
 use cluster::proto::{EngineNotice, EngineRecord, EngineState, SetEngineState};
-use cluster::state::PAGE_ROWS_MAX;
 use common::util::hex;
 
 use super::{Engines, Error, WRITE_TIMEOUT};
 use crate::proposal::Proposal;
 
-/// Maximum number of sessions that an engine's entry names.
-const SESSION_NAMES_MAX: usize = 10;
+/// Maximum number of sessions, and of programs, that an engine's entry names.
+const NAMED_MAX: usize = 10;
 
 /// An engine, with the sessions and nodes that use it.
 #[derive(Clone, Debug, PartialEq)]
@@ -24,6 +22,10 @@ pub struct EngineInfo {
     pub sessions: u64,
     /// The first few of those sessions.
     pub session_names: Vec<Name>,
+    /// Number of unfinished durable programs that started in the engine.
+    pub programs: u64,
+    /// The ids of the first few of those programs.
+    pub program_ids: Vec<String>,
     /// The templates that use the engine.
     pub templates: Vec<Name>,
     /// Names of the nodes that have this as their own engine.
@@ -42,50 +44,62 @@ impl EngineInfo {
 }
 
 impl Engines {
-    /// Lists all engines of the cluster. This scans every session record.
+    /// Lists all engines of the cluster.
     ///
     /// # Errors
     /// Fails if there is no leader or the cluster state cannot be read.
     pub async fn list(&self) -> Result<Vec<EngineInfo>, Error> {
         let deadline = Instant::now() + WRITE_TIMEOUT;
         let state = self.0.cluster.linearizable(deadline).await?;
-        let mut sessions: BTreeMap<Vec<u8>, (u64, Vec<Name>)> = BTreeMap::new();
-        let (all, mut after) = (Name::from_stored(""), None);
-        loop {
-            let page = state.sessions(&all, after.as_ref(), PAGE_ROWS_MAX).await?;
-            after = page.rows.last().map(|it| Name::from_stored(&it.name));
-            for session in page.rows {
-                let (count, names) = sessions.entry(session.engine_id).or_default();
-                *count += 1;
-                if names.len() < SESSION_NAMES_MAX {
-                    names.push(Name::from_stored(&session.name));
-                }
-            }
-            if !page.more {
-                break;
-            }
-        }
         let nodes = state.known_nodes();
-        let engines = state.engines().await?.rows.into_iter();
-        Ok(engines
-            .map(|record| {
-                let own = nodes.iter().filter(|node| node.engine_id == record.id);
-                let (count, session_names) = sessions.remove(&record.id).unwrap_or_default();
-                EngineInfo {
-                    sessions: count,
-                    session_names,
-                    templates: state
-                        .templates()
-                        .all()
-                        .filter(|it| it.engine_id == record.id)
-                        .map(|template| Name::from_stored(&template.name))
-                        .collect(),
-                    nodes: own.map(|node| node.name.clone()).collect(),
-                    is_lost: self.has_lost_blob(&record),
-                    record,
-                }
-            })
-            .collect())
+        let mut engines = Vec::new();
+        for record in state.engines().await?.rows {
+            let own = nodes.iter().filter(|node| node.engine_id == record.id);
+            let nodes = own.map(|node| node.name.clone()).collect();
+            let counts = state.engine_counts(&record.id).await?;
+            let sessions = state
+                .engine_sessions(&record.id, None, NAMED_MAX)
+                .await?
+                .rows;
+            let programs = state
+                .engine_programs(&record.id, None, NAMED_MAX)
+                .await?
+                .rows;
+            engines.push(EngineInfo {
+                sessions: counts.sessions,
+                session_names: sessions
+                    .iter()
+                    .map(|session| Name::from_stored(&session.name))
+                    .collect(),
+                programs: counts.programs,
+                program_ids: programs.into_iter().map(|task| task.id).collect(),
+                templates: state
+                    .templates()
+                    .all()
+                    .filter(|template| template.engine_id == record.id)
+                    .map(|template| Name::from_stored(&template.name))
+                    .collect(),
+                nodes,
+                is_lost: self.has_lost_blob(&record),
+                record,
+            });
+        }
+        Ok(engines)
+    }
+
+    /// Names the nodes whose own engine is registered and not retired, but not stored. This reads only memory.
+    pub fn nodes_with_unstored_engine(&self) -> Vec<String> {
+        let state = self.0.cluster.state();
+        let engines = state.known_engines();
+        let is_unstored = |record: &EngineRecord| {
+            let lacks_blob = record.worker_blob.is_empty() || record.base_image_blob.is_empty();
+            record.state() != EngineState::Retired && (lacks_blob || self.has_lost_blob(record))
+        };
+        let nodes = state.known_nodes().into_iter();
+        nodes
+            .filter(|node| engines.get(&node.engine_id).is_some_and(is_unstored))
+            .map(|node| node.name)
+            .collect()
     }
 
     /// Lists the engines that are suspended or older than this node's. This reads only memory.

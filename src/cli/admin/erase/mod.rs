@@ -4,7 +4,7 @@ mod args;
 mod report;
 
 use std::io::{self, IsTerminal as _};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use base::erased::spawn_blocking;
 use cluster::proto::{EraseRequest, ErasureKind, ListErasuresRequest};
@@ -70,7 +70,7 @@ async fn erase(
 ) -> Result<Exit, AdminError> {
     let session = (request.kind() == ErasureKind::Session).then(|| request.name.clone());
     let planned = Connection::new(args)?
-        .call(request.clone(), async |mut client, request| {
+        .call_long("", request.clone(), async |mut client, request| {
             client.plan_erasure(request).await
         })
         .await?;
@@ -105,7 +105,7 @@ async fn erase(
     }
     // A new connection, so that the time at the prompt does not count towards the timeout.
     let started = Connection::new(args)?
-        .call(request, async |mut client, request| {
+        .call_long("", request, async |mut client, request| {
             client.erase(request).await
         })
         .await?;
@@ -172,18 +172,19 @@ async fn list(args: &ConnectionArgs) -> Result<ErasureList, AdminError> {
     })
 }
 
-/// Lists the erasures once all of them meet the condition, or at the timeout.
+/// Lists the erasures once all of them meet the condition, or once no node has made progress within the timeout.
 async fn poll(
     args: &ConnectionArgs,
     condition: impl Fn(&ErasureReport) -> bool,
 ) -> Result<ErasureList, AdminError> {
-    let started = Instant::now();
+    let connection = Connection::new(args)?;
     let mut backoff = Backoff::new(POLL_DELAY_MIN, POLL_DELAY_MAX);
     loop {
         let all = Box::pin(list(args)).await?;
-        if all.erasures.iter().all(&condition) || started.elapsed().as_secs() >= args.timeout_secs {
+        if all.erasures.iter().all(&condition) || connection.is_overdue() {
             return Ok(all);
         }
+        connection.observe_operations().await;
         backoff.sleep().await;
     }
 }

@@ -179,12 +179,8 @@ impl HeapGraph {
         // A dry run must also count the leftovers that only the target still references.
         let parents = self.candidates.values().map(|candidate| &candidate.parent);
         let heads = objects.heads.iter().map(|head| &head.heap);
-        let mut starts: Vec<Vec<u8>> = parents.chain(heads).cloned().collect();
-        scan(store, Table::LooseHeaps, |key, (): ()| {
-            starts.extend(table::time_of(key).map(|(_, heap)| heap.to_vec()));
-            Ok(())
-        })?;
-        for mut heap in starts {
+        let starts: Vec<Vec<u8>> = parents.chain(heads).cloned().collect();
+        let mut add_from = |mut heap: Vec<u8>| -> Result<(), StoreError> {
             while !self.candidates.contains_key(&heap)
                 && let Some(commit) = read_commit(store, &heap)?
                 && commit.owner == target.owner
@@ -202,8 +198,12 @@ impl HeapGraph {
                 self.add(&heap, commit, Source::Orphan);
                 heap = parent;
             }
-        }
-        Ok(())
+            Ok(())
+        };
+        starts.into_iter().try_for_each(&mut add_from)?;
+        scan(store, Table::LooseHeaps, |key, (): ()| {
+            table::time_of(key).map_or(Ok(()), |(_, heap)| add_from(heap.to_vec()))
+        })
     }
 
     /// Retains a heap and its ancestors for a holder.

@@ -125,7 +125,6 @@ impl Services {
             cluster: self.cluster.clone(),
             engines: self.engines.clone(),
             executions: self.executions.clone(),
-            tasks: self.tasks.clone(),
             role: if self.access.is_on() {
                 Role::User
             } else {

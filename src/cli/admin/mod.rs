@@ -18,6 +18,7 @@ mod login;
 mod login_callback;
 mod maintenance;
 mod members;
+mod patience;
 mod perf;
 mod print;
 mod reclaim;

@@ -19,7 +19,7 @@ from tests.product.python.fixtures import program
 from .releases import Operator, notices, released
 
 SESSIONS = tomllib.loads((Path(__file__).parent / "sessions.toml").read_text())
-CASES = [(case, is_trimmed) for case in SESSIONS for is_trimmed in (False, True) if not (is_trimmed and SESSIONS[case].get("is_whole_only"))]
+CASES = [(case, False) for case in SESSIONS] + [(case, True) for case in SESSIONS if not SESSIONS[case].get("is_whole_only")]
 HISTORY_LIMIT = "[history]\nruns-max = 1\ntrim-interval-secs = 1\n"
 
 # These share no code with the move. They describe each variable's contents, without addresses.

@@ -19,8 +19,6 @@ mod sweep;
 mod usage;
 mod wording;
 
-use std::collections::HashSet;
-
 use base::erased::boxed;
 use base::names::Name;
 use cluster::node::Cluster;
@@ -34,7 +32,6 @@ use runs::files::Files;
 use sessions::{HeapId, SessionId};
 use stored_data::engines::{self, Engines};
 use stored_data::proposal::Proposal;
-use tasks::Tasks;
 
 pub use self::error::{Error, Obstacle};
 use self::replay::Replayer;
@@ -51,7 +48,6 @@ pub struct Migrator {
     pub(crate) engines: Engines,
     pub(crate) executions: Executions,
     pub(crate) files: Files,
-    pub(crate) tasks: Tasks,
     /// The role of the replays. Users wrote the code, so it must not get the operator's rights.
     pub(crate) role: Role,
 }
@@ -91,27 +87,18 @@ impl Migrator {
         after: Option<Name>,
     ) -> Result<EngineSessions, Error> {
         let source = self.source(engine).await?;
-        let all = Name::from_stored("");
-        let page = self
-            .cluster
-            .state()
-            .sessions(&all, after.as_ref(), PAGE_ROWS_MAX)
-            .await;
-        let mut page = page.map_err(sessions::Error::from)?;
+        let state = self.cluster.state();
+        let page = state.engine_sessions(&source, after.as_ref(), PAGE_ROWS_MAX);
+        let page = page.await.map_err(sessions::Error::from)?;
         let last = page.rows.last().filter(|_| page.more);
         let mut found = EngineSessions {
             engine: hex::encode(&source),
             next: last.map(|record| Name::from_stored(&record.name)),
             ..EngineSessions::default()
         };
-        page.rows.retain(|record| record.engine_id == source);
-        if page.rows.is_empty() {
-            return Ok(found);
-        }
-        let with_programs = self.sessions_with_programs(&found.engine).await?;
         for record in page.rows {
             let name = Name::from_stored(&record.name);
-            if with_programs.contains(&record.id) {
+            if self.has_unfinished_program(&record).await? {
                 found.with_programs.push(name);
             } else {
                 found.sessions.push(name);
@@ -120,35 +107,13 @@ impl Migrator {
         Ok(found)
     }
 
-    async fn sessions_with_programs(&self, engine: &str) -> Result<HashSet<Vec<u8>>, Error> {
-        let mut sessions = HashSet::new();
-        let mut programs = self.tasks.by_engine().await?;
-        for id in programs.remove(engine).unwrap_or_default() {
-            let task = self
-                .cluster
-                .state()
-                .task(id.as_str())
-                .await
-                .map_err(sessions::Error::from)?;
-            sessions.extend(
-                task.and_then(|task| task.program)
-                    .map(|program| program.session_id),
-            );
-        }
-        Ok(sessions)
-    }
-
+    /// Reads this node's state, which may lag.
     async fn has_unfinished_program(
         &self,
         session: &SessionRecord,
     ) -> Result<bool, sessions::Error> {
-        let found = self
-            .sessions_with_programs(&hex::encode(&session.engine_id))
-            .await;
-        let found = found.map_err(|error| sessions::Error::Unavailable {
-            reason: error.to_string().into(),
-        })?;
-        Ok(found.contains(&session.id))
+        let programs = self.cluster.state().session_programs(&session.id, 1);
+        Ok(!programs.await?.rows.is_empty())
     }
 
     /// Returns the source engine's id, after checking that sessions can move from it to this node's engine.
@@ -243,18 +208,10 @@ impl Migrator {
             }
             let id = SessionId::of(&record).map_err(sessions::Error::from)?;
             let heap = Box::pin(replayer.replay(id, name, &runs)).await?;
-            // Unless the engine is suspended, a program may have started since the session was listed.
-            let engines = self.cluster.state().known_engines();
-            if !engines.get(source).is_some_and(|engine| engine.suspended) {
-                let with_programs =
-                    Box::pin(self.sessions_with_programs(&hex::encode(source))).await;
-                let with_programs =
-                    with_programs.map_err(|error| sessions::Error::Unavailable {
-                        reason: error.to_string().into(),
-                    })?;
-                if with_programs.contains(&record.id) {
-                    return Err(Obstacle::UnfinishedProgram);
-                }
+            // A program may have started since the session was listed.
+            sessions.refresh().await?;
+            if self.has_unfinished_program(&record).await? {
+                return Err(Obstacle::UnfinishedProgram);
             }
             match sessions
                 .switch_engine(caller, record, self.engines.own().id(), heap, String::new())

@@ -35,7 +35,7 @@
  * @property {string} name
  * @property {"const" | "let" | "var" | "property"} binding
  * @property {Property} property
- * @property {string[]} [holder] The path of the built-in that has the property, if that is not the global object. It can start with a module.
+ * @property {string[]} [holder] The path of the built-in or module that has the property, unless that is the global object.
  * @property {boolean} [isOptional] Whether the runtime or a package may have set it. Then its value in the new heap stays.
  */
 

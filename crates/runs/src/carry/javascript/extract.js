@@ -82,7 +82,9 @@ function readProperty({ global }, name) {
  * @param {boolean} isHistoryComplete
  */
 const belongsToPackage = ({ name, binding }, history, isHistoryComplete) =>
-  binding === "property" && (name.startsWith("__") || name === "module") && !(isHistoryComplete && history.some((code) => code.includes(`.${name}`)));
+  binding === "property" &&
+  (name.startsWith("__") || name === "module") &&
+  !(isHistoryComplete && history.some((code) => code.includes(`.${name}`)));
 
 /**
  * @param {{ load: Realm["load"], run: Realm["run"], createRequire: (path: string) => any }} session
@@ -117,7 +119,8 @@ export async function extract({ load, run, createRequire }, { names, history, is
   const replacements = [...patches, ...bindings.filter(({ binding }) => binding === "property")];
   for (const value of values.filter((value) => typeof value === "function" && !isInHistory(value, history))) {
     const places = replacements.filter(({ name, descriptor }) => name === ownValue(value, "name") && descriptor.value !== value);
-    if (places.length === 1 && (isHistoryComplete || isNative(value))) origins.addOriginal(value, [...(places[0].holder ?? []), places[0].name]);
+    if (places.length !== 1 || !(isHistoryComplete || isNative(value))) continue;
+    origins.addOriginal(value, [...(places[0].holder ?? []), places[0].name]);
   }
   await origins.addModule("require", "node:sqlite");
   await origins.addImportsOf(history);

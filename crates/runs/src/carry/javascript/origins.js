@@ -48,8 +48,8 @@ export class OriginIndex {
 
   /** Adds a built-in that the session has replaced. @param {unknown} value @param {string[]} path */
   addOriginal(value, path) {
-    const isModule = path[0].startsWith("node:");
-    this.#add([[value, isModule ? { loader: "require", specifier: path[0], path: path.slice(1) } : { loader: "global", specifier: "", path }]]);
+    if (path[0].startsWith("node:")) this.#add([[value, { loader: "require", specifier: path[0], path: path.slice(1) }]]);
+    else this.#add([[value, { loader: "global", specifier: "", path }]]);
   }
 
   /** @param {string[]} history */

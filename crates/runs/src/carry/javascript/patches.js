@@ -42,7 +42,9 @@ export function readPatches({ global, require }, history, ownNames) {
       const isAddition = isObject(pristine)
         ? !Object.hasOwn(pristine, name) && !isNative(value)
         : RUNTIME_HOLDERS.includes(holder[0]) && value !== undefined && !isObject(value);
-      return replaces || isAddition ? [{ name, binding: /** @type {const} */ ("property"), descriptor, holder, isOptional: !replaces }] : [];
+      /** @type {Binding} */
+      const patch = { name, binding: "property", descriptor, holder, isOptional: !replaces };
+      return replaces || isAddition ? [patch] : [];
     }),
   );
 }

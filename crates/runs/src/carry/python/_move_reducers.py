@@ -213,6 +213,15 @@ def _is_own(owner: type) -> bool:
     return owner.__module__ == "__main__" or rebuild.is_session_module(sys.modules.get(owner.__module__))
 
 
+def _has_own_reduction(kind: type) -> bool:
+    return any("__reduce__" in vars(owner) for owner in kind.__mro__[:-1])
+
+
+def _decides_itself(kind: type) -> bool:
+    """Whether the session has written how a class is unpickled."""
+    return any({"__reduce__", "__reduce_ex__", "__setstate__"} & vars(owner).keys() for owner in filter(_is_own, kind.__mro__))
+
+
 def _fields_of(value: object) -> dict[tuple[type, str], object]:
     """The values of the slots that the session's classes declare, and an exception's causes."""
     fields: dict[tuple[type, str], object] = {}
@@ -230,7 +239,7 @@ def _reduce_own_instance(value: Any) -> Reduction | None:
     """Pickle would run the class's `__new__`, `__init__` or `__setitem__` again, and obey a `__getstate__` that omits fields."""
     classes = type(value).__mro__
     own = list(filter(_is_own, classes))
-    if not own or any(name in vars(owner) for owner in own for name in ("__setstate__", "__reduce__", "__reduce_ex__")):
+    if not own or _decides_itself(type(value)):
         return None
     base: Any = next(owner for owner in classes if owner not in own and owner.__module__ not in MIXIN_MODULES)
     arguments: tuple[object, ...] = ()
@@ -266,7 +275,7 @@ def _with_attributes(value: Any, reduction: Reduction | None) -> Any:
     attributes = _attributes_of(value)
     if "_mgr" in attributes:
         attributes = {name: item for name, item in attributes.items() if not name.startswith("_")}
-    elif kind.__reduce__ is object.__reduce__ or not (_is_own(kind) or kind is collections.Counter) or any(_is_own(owner) and {"__reduce__", "__reduce_ex__", "__setstate__"} & vars(owner).keys() for owner in kind.__mro__):
+    elif not (_is_own(kind) or kind is collections.Counter) or _decides_itself(kind) or not _has_own_reduction(kind):
         attributes = {}
     fields = _fields_of(value) if isinstance(value, BaseException) else {}
     if not attributes and not fields:

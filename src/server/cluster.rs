@@ -70,6 +70,7 @@ pub(super) async fn start(
         tasks_waiting_max: config.tasks.waiting_max,
         scrub_interval: config.scrub.interval(),
         scrub_bytes_per_sec: config.scrub.read_bytes_per_sec(),
+        level: cluster::state::LEVEL,
         facts: facts(of, http, engine),
     };
     let cluster = Cluster::start(options)

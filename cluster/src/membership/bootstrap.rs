@@ -318,7 +318,7 @@ impl Bootstrap<'_> {
         while !waiting.is_empty() {
             let mut left = Vec::new();
             for member in waiting {
-                if !adopt(self.peers, &member, &plan, &marker.name).await {
+                if !adopt(self.peers, &member, &plan, &marker.name, self.options.level).await {
                     left.push(member);
                 }
             }
@@ -462,7 +462,13 @@ impl Bootstrap<'_> {
 }
 
 /// Sends the plan to one planned member, and returns whether the member accepted it.
-async fn adopt(peers: &Peers, member: &PlannedMember, plan: &Plan, from: &NodeName) -> bool {
+async fn adopt(
+    peers: &Peers,
+    member: &PlannedMember,
+    plan: &Plan,
+    from: &NodeName,
+    level: u32,
+) -> bool {
     let request = AdoptRequest {
         cluster_id: plan.cluster_id.to_vec(),
         supersedes: plan.supersedes.iter().map(|id| id.to_vec()).collect(),
@@ -471,7 +477,7 @@ async fn adopt(peers: &Peers, member: &PlannedMember, plan: &Plan, from: &NodeNa
         from: from.to_string(),
         start: false,
         stay_learner: false,
-        level: crate::state::LEVEL,
+        level,
     };
     let Ok(channel) = peers.connect(&member.address) else {
         return false;

@@ -87,7 +87,7 @@ impl Members {
             name: name.clone(),
             from: self.0.home.marker().name.to_string(),
             start: true,
-            level: crate::state::LEVEL,
+            level: self.0.options.level,
             stay_learner,
         };
         let channel = self.0.peers.connect(address);

@@ -16,7 +16,7 @@ use crate::node::Core;
 use crate::proto::admin_client::AdminClient;
 use crate::proto::command::Kind;
 use crate::proto::{ListKeysRequest, NodeDown, NodeUp};
-use crate::state::{Feature, LEVEL};
+use crate::state::Feature;
 
 const LEVEL_OF_0_1_0: u32 = 3;
 const LEVEL_OF_0_2_0: u32 = 7;
@@ -102,7 +102,7 @@ pub(super) async fn record(
     level: u32,
     deadline: Instant,
 ) -> Result<(), ChangeError> {
-    if level >= LEVEL {
+    if level >= core.options.level {
         return Ok(());
     }
     let incarnation = PLACEHOLDER_INCARNATION;

@@ -82,7 +82,7 @@ impl Peer for PeerService {
             leader_address: leader_member
                 .map(|member| member.address)
                 .unwrap_or_default(),
-            level: crate::state::LEVEL,
+            level: self.core.options.level,
             cpu_baseline: self.core.options.facts.cpu_baseline.clone(),
             compute: self.core.options.compute,
             your_node_is_learner: your_node != 0 && !self.core.voters().contains(&your_node),

@@ -11,6 +11,7 @@ use base::ids::NodeName;
 use tokio::sync::watch;
 
 use crate::architecture::Architecture;
+use crate::state::LEVEL;
 
 /// A node's startup options.
 #[derive(Clone)]
@@ -70,6 +71,8 @@ pub struct Options {
     pub scrub_interval: Duration,
     /// Maximum rate at which that check reads the snapshot. Must not be 0.
     pub scrub_bytes_per_sec: u64,
+    /// The highest feature level that the node supports. Tests lower it to act as an older version.
+    pub level: u32,
     /// The details that the node registers with the cluster.
     pub facts: NodeDetails,
 }
@@ -138,6 +141,7 @@ impl Options {
             tasks_waiting_max: 1_000_000,
             scrub_interval: Duration::from_secs(24 * 3600),
             scrub_bytes_per_sec: 16 << 20,
+            level: LEVEL,
             facts: NodeDetails::default(),
         }
     }

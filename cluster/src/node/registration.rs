@@ -11,7 +11,6 @@ use crate::membership::joiner_level::check_architecture;
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
 use crate::proto::{NodeDown, NodeRecord, NodeUp, Reason, RegisterNode};
-use crate::state::LEVEL;
 
 /// Interval between checks whether the older members have been upgraded.
 const UPGRADE_POLL_PERIOD: Duration = Duration::from_secs(2);
@@ -41,7 +40,7 @@ pub(super) async fn register_incarnation(core: Arc<Core>) {
             .unwrap_or(&facts.engine_id)
             .clone(),
         http_address: facts.http_address.clone(),
-        level: LEVEL,
+        level: core.options.level,
     };
     wait_for_architecture_support(&core, member.node).await;
     for kind in [Kind::RegisterNode(register), Kind::NodeUp(up)] {
@@ -137,7 +136,7 @@ async fn report_level(core: &Core, own: NodeRecord) {
         incarnation,
         address: core.address.clone(),
         version: core.options.facts.version.clone(),
-        level: LEVEL,
+        level: core.options.level,
         ..NodeUp::default()
     };
     for kind in [

@@ -76,6 +76,7 @@ impl Cluster {
         let free_min = options.disk_free_min;
         let snapshots_leave = full_without_reserve_below(free_min, segment_bytes);
         let on_thread_start = options.on_log_thread_start;
+        let level = options.level;
         let opened = spawn_blocking(move || {
             let mut directory = Directory::open(&directory, name.as_ref())?;
             if rejoins {
@@ -93,6 +94,7 @@ impl Cluster {
             })?;
             let state = StateMachine::open(StateOptions {
                 disk_free_min: snapshots_leave,
+                level,
                 applied_index_min: log.purged_index(),
                 ..StateOptions::new(&path)
             })?;

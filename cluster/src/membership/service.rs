@@ -305,6 +305,7 @@ impl Peer for PeerService {
             .map(|(node, index)| SeenLog { node, index });
         Ok(Response::new(ReportReply {
             standing: standing.into(),
+            confirmed_ms_ago: member.reads.confirmed_ms_ago(),
             seen: seen.collect(),
             elsewhere,
             capacities: liveness.capacities.current(now),

@@ -90,12 +90,7 @@ async fn report_loop(core: Arc<Core>) {
             more = load.wait_for(|load| load.task_slots > last_reported) => drop(more),
         }
         last_reported = core.load.borrow().task_slots;
-        // The lease counts from the request: a node that is frozen meanwhile must not renew it with an old reply.
-        let requested = Instant::now();
         let status = report(&core, member).await;
-        if status == Some(Standing::Alive) {
-            core.confirmed.send_replace(Some(requested));
-        }
         save_watermarks(&core).await;
         match status {
             Some(Standing::Down) => register_incarnation(Arc::clone(&core)).await,
@@ -138,7 +133,22 @@ fn update_watermarks(core: &Core, member: &MemberParts) {
     seen.note(member.node, here);
 }
 
+/// Renews this node's lease after a leader has found it alive.
+///
+/// The lease counts from the request, so that a node that is frozen meanwhile gains nothing from an old reply. It is
+/// shortened by the age of the leader's own confirmation, because a successor may have been counting since then.
+fn renew_lease(core: &Core, requested: Instant, confirmed_ms_ago: u64) {
+    let age = Duration::from_millis(confirmed_ms_ago);
+    if age < core.liveness.lease() {
+        let renewed = requested.checked_sub(age);
+        core.confirmed
+            .send_modify(|confirmed| *confirmed = renewed.max(*confirmed));
+    }
+}
+
+/// Reports to the leader, and renews the lease if this node is still alive there.
 async fn report(core: &Core, member: &MemberParts) -> Option<Standing> {
+    let requested = Instant::now();
     let leader = member.leader.known()?.node;
     let mut load = core.load.borrow().clone();
     if *core.connectivity.isolated.borrow() {
@@ -162,11 +172,11 @@ async fn report(core: &Core, member: &MemberParts) -> Option<Standing> {
         if !has_recent_quorum(core) {
             return None;
         }
-        return Some(if record.alive {
-            Standing::Alive
-        } else {
-            Standing::Down
-        });
+        if !record.alive {
+            return Some(Standing::Down);
+        }
+        renew_lease(core, requested, member.reads.confirmed_ms_ago());
+        return Some(Standing::Alive);
     }
     let channel = core.peers.channel(leader, Purpose::Forward).ok()?;
     let capacities = &core.liveness.capacities;
@@ -200,6 +210,9 @@ async fn report(core: &Core, member: &MemberParts) -> Option<Standing> {
             }
             core.disk.set_owner_share(reply.disk_share_bytes);
             let standing = reply.standing();
+            if standing == Standing::Alive {
+                renew_lease(core, requested, reply.confirmed_ms_ago);
+            }
             sharing.merge_remote(reply.elsewhere);
             Some(standing)
         }

@@ -128,6 +128,18 @@ impl ReadGate {
         }
     }
 
+    /// The time since a majority last acknowledged this node as its leader, in milliseconds; `u64::MAX` if none has.
+    pub fn confirmed_ms_ago(&self) -> u64 {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let voters = metrics.membership_config.membership().get_joint_config();
+        let now = BootTime::now();
+        let acked = self.followers.majority_acked_at(self.node, voters, now);
+        acked.map_or(u64::MAX, |acked| {
+            now.as_millis().abs_diff(acked.as_millis())
+        })
+    }
+
     /// Whether a majority acknowledged this leader so recently that no other leader can have been elected.
     fn has_read_lease(&self) -> bool {
         let metrics = self.raft.metrics();

@@ -23,6 +23,28 @@ impl Followers {
         *time = sent_at.max(*time);
     }
 
+    /// The latest time since which a majority of each voter set, counting `node` itself, has acknowledged a request.
+    /// No other leader was elected before that time.
+    pub fn majority_acked_at(
+        &self,
+        node: u64,
+        voters: &[BTreeSet<u64>],
+        now: BootTime,
+    ) -> Option<BootTime> {
+        let times = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_majority = |since: &BootTime| {
+            is_majority(voters, |voter| {
+                voter == node || times.get(&voter) >= Some(since)
+            })
+        };
+        times
+            .values()
+            .copied()
+            .chain([now])
+            .filter(has_majority)
+            .max()
+    }
+
     /// Whether a majority of each voter set, counting `node` itself, acknowledged a request sent later than `after`.
     pub fn majority_acked_after(
         &self,
@@ -70,5 +92,14 @@ mod tests {
             !enough(&[&[2, 3, 4]], 9),
             "a leader that is not a voter does not count"
         );
+
+        let acked_at = |voters: &[u64]| {
+            followers.majority_acked_at(1, &[voters.iter().copied().collect()], end)
+        };
+        assert_eq!(acked_at(&[1]), Some(end));
+        assert_eq!(acked_at(&[1, 2, 3, 4, 5]), None);
+        followers.record_ack(3, at(50));
+        assert_eq!(acked_at(&[1, 2, 3]), Some(at(50)));
+        assert_eq!(acked_at(&[1, 2, 3, 4, 5]), Some(at(10)));
     }
 }

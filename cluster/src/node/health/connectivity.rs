@@ -13,6 +13,7 @@ use base::cluster_settings::RaftTimings;
 use tokio::sync::watch;
 
 use super::bucket_access::BucketAccess;
+use super::packet_loss::DelayedProbes;
 use super::round_trips::{RoundTrips, majority_latency};
 use crate::majority::is_majority;
 use crate::proto::ConnectivityReport;
@@ -25,6 +26,8 @@ const THRESHOLD_MIN: Duration = Duration::from_millis(900);
 
 /// How long a learner is probed after a request to watch it.
 const WATCH_DURATION: Duration = Duration::from_secs(2);
+/// How long the signs of packet loss count, in thresholds. That is long enough for three probes to time out.
+const LOSS_WINDOW_THRESHOLDS: u32 = 8;
 
 /// This node's probe results, and the latest report of each peer.
 pub(crate) struct Connectivity {
@@ -58,6 +61,7 @@ struct Link {
     /// Why the last probe failed.
     error: Option<String>,
     round_trips: RoundTrips,
+    delayed_probes: DelayedProbes,
 }
 
 impl Connectivity {
@@ -111,6 +115,34 @@ impl Connectivity {
         let mut links = self.links();
         let link = links.entry(peer).or_default();
         link.round_trips.record(elapsed, now);
+        let latency = link.round_trips.latency().unwrap_or(elapsed);
+        link.delayed_probes.record(elapsed, latency, now);
+    }
+
+    /// Records that a probe was given up after `elapsed`.
+    pub fn probe_timed_out(&self, peer: u64, elapsed: Duration, now: Instant) {
+        let mut links = self.links();
+        let link = links.entry(peer).or_default();
+        link.delayed_probes.record(elapsed, Duration::ZERO, now);
+    }
+
+    /// How long the signs of packet loss count.
+    pub fn loss_window(&self) -> Duration {
+        self.threshold * LOSS_WINDOW_THRESHOLDS
+    }
+
+    /// The peers whose probes are often delayed.
+    pub fn lossy(&self, now: Instant) -> BTreeSet<u64> {
+        let links = self.links();
+        let lossy = (links.iter())
+            .filter(|(_, link)| link.delayed_probes.is_lossy(self.loss_window(), now));
+        lossy.map(|(peer, _)| *peer).collect()
+    }
+
+    /// Whether no recent probe of `peer` was delayed.
+    pub fn is_steady(&self, peer: u64, now: Instant) -> bool {
+        let links = self.links();
+        (links.get(&peer)).is_none_or(|link| link.delayed_probes.is_steady(self.loss_window(), now))
     }
 
     /// Records why a probe failed.

@@ -8,6 +8,7 @@ pub(super) mod locator;
 pub(super) mod membership_check;
 pub(super) mod old_copy;
 pub(super) mod own_log;
+mod packet_loss;
 pub(super) mod probe;
 mod round_trips;
 mod verdicts;

@@ -126,6 +126,9 @@ impl Core {
             bucket_fails: bucket.fails(),
             round_trips_ms: self.connectivity.round_trips_ms(),
             majority_round_trip_ms: majority_round_trip.map(|time| time.as_millis() as u64),
+            has_steady_majority: is_majority(&voter_sets(member), |voter| {
+                reaches(voter) && self.connectivity.is_steady(voter, Instant::now())
+            }),
             padding: Vec::new(),
         }
     }
@@ -213,7 +216,10 @@ async fn probe(core: &Core, peer: u64, is_voter: bool) -> u64 {
             connectivity.probe_failed(peer, error);
             return peer;
         }
-        Err(_) => return peer,
+        Err(_) => {
+            connectivity.probe_timed_out(peer, sent_at.elapsed(), Instant::now());
+            return peer;
+        }
     };
     // A peer that is still starting sends an empty report, which does not mean that its version has no reading.
     if report.as_ref().is_none_or(|report| report.node == peer) {

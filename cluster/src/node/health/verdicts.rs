@@ -1,6 +1,6 @@
 //! Acts when this node is worse connected than its peers.
 //!
-//! A node is blocked, distant or isolated only if a better-connected peer reports so. A dead peer, or one whose version
+//! A node is blocked, distant, lossy or isolated only if a better-connected peer reports so. A dead peer, or one whose version
 //! sends no reports, therefore causes none of these. Verdicts affect only availability: safety rests on Raft and on fences.
 
 use std::collections::BTreeSet;
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use openraft::async_runtime::WatchReceiver as _;
 
+use super::packet_loss::CommitDelay;
 use super::probe::voter_sets;
 use crate::majority::is_majority;
 use crate::node::core::{Core, MemberParts};
@@ -30,6 +31,9 @@ pub(super) struct Monitor {
     /// Consecutive rounds in which this node led without a usable link to a majority.
     minority_rounds: u32,
     leaderless_since: Option<Instant>,
+    commit_delay: CommitDelay,
+    /// When an entry of this leader was last seen to wait too long for its commit.
+    stalled_at: Option<Instant>,
     /// The last term in which this node gave up the leadership, and when.
     resigned: Option<(u64, Instant)>,
 }
@@ -48,6 +52,7 @@ impl Monitor {
         self.cut_off_rounds = count(self.cut_off_rounds, is_cut_off);
         let closer = self.closer_voters(core, member);
         self.distant_rounds = count(self.distant_rounds, !closer.is_empty());
+        let steadier = self.steadier_voters(core, member, &unusable);
 
         // A blocked node can still request votes, and would become a leader that no follower can use.
         member.raft.runtime_config().elect(successors.is_none());
@@ -59,6 +64,9 @@ impl Monitor {
         } else if self.distant_rounds >= ROUNDS_MIN {
             let reason = "the links of this node are much slower than those of another voter";
             self.resign(core, member, closer, reason).await;
+        } else if !steadier.is_empty() {
+            let reason = "the links of this node lose packets, which delays its commits";
+            self.resign(core, member, steadier, reason).await;
         }
     }
 
@@ -137,6 +145,42 @@ impl Monitor {
             let is_unfit =
                 report.refuses_writes || report.bucket_fails || core.is_drained(report.node);
             is_closer && voters.contains(&report.node) && !(still_works && is_unfit)
+        })
+    }
+
+    /// If this leader's commits stall and it reaches a majority only over lossy links, returns the voters whose links
+    /// to a majority are steady. Both signs are needed, because a slow disk stalls commits and load delays probes.
+    fn steadier_voters(
+        &mut self,
+        core: &Core,
+        member: &MemberParts,
+        unusable: &BTreeSet<u64>,
+    ) -> BTreeSet<u64> {
+        if !member.leader.is_local() {
+            self.commit_delay = CommitDelay::default();
+            self.stalled_at = None;
+            return BTreeSet::new();
+        }
+        let connectivity = &core.connectivity;
+        let now = Instant::now();
+        let waited = {
+            let metrics = member.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            let committed = metrics.cluster_committed.map_or(0, |log_id| log_id.index);
+            (self.commit_delay).update(metrics.last_log_index.unwrap_or(0), committed, now)
+        };
+        if waited >= connectivity.threshold {
+            self.stalled_at = Some(now);
+        }
+        let has_stalled = (self.stalled_at).is_some_and(|at| now - at < connectivity.loss_window());
+        let lossy = connectivity.lossy(now);
+        let works = |voter| !lossy.contains(&voter) && !unusable.contains(&voter);
+        if !has_stalled || lossy.is_empty() || is_majority(&voter_sets(member), works) {
+            return BTreeSet::new();
+        }
+        let voters = core.voters();
+        connectivity.peers_reporting(now, |report| {
+            report.has_steady_majority && voters.contains(&report.node)
         })
     }
 

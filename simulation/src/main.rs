@@ -75,10 +75,10 @@ fn run() -> Result<bool, Box<dyn Error>> {
     if let Some(seed) = replay {
         let report = seed::run(seed, true)?;
         match &report.violation {
-            Some(violation) => println!("seed {seed} failed: {violation}"),
-            None => println!("seed {seed} passed"),
+            Some(violation) => eprintln!("seed {seed} failed: {violation}"),
+            None => eprintln!("seed {seed} passed"),
         }
-        println!("trace digest: {:08x}", report.digest);
+        eprintln!("trace digest: {:08x}", report.digest);
         return Ok(report.violation.is_none());
     }
     Ok(batch.run())

@@ -60,7 +60,7 @@ impl Plan {
         faults.extend(Fault::ALL.iter().filter(|_| chance(rng, share)));
         let old_level = chance(rng, 15).then(|| pick(rng, &[10, 11]));
         faults.extend(old_level.map(|_| Fault::Upgrade));
-        let roles = [
+        let joiner_roles = [
             JoinerRole::Voter,
             JoinerRole::Learner,
             JoinerRole::Compute,
@@ -72,9 +72,14 @@ impl Plan {
             election_max_ms: 1500,
         };
         let has_slower_timings = chance(rng, 10);
+        let joiner = chance(rng, 30).then(|| pick(rng, &joiner_roles));
+        if joiner == Some(JoinerRole::Compute) {
+            // A compute node leaves the cluster when it shuts down.
+            faults.push(Fault::GracefulRestart);
+        }
         Self {
             peers: pick(rng, &[1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5]),
-            joiner: chance(rng, 30).then(|| pick(rng, &roles)),
+            joiner,
             has_voter_target: chance(rng, 30),
             old_level,
             timings: if has_slower_timings {

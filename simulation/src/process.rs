@@ -46,7 +46,11 @@ async fn serve(options: Options, clients: workload::Client, control: &Control) -
             Phase::Member { cluster_id, node } if !has_clients => {
                 has_clients = true;
                 replicas::record_member(cluster_id, node);
-                tokio::spawn(replicas::observe(cluster.clone(), node, lease));
+                tokio::spawn(replicas::observe(cluster.clone()));
+                // A compute node ends its own incarnation when it leaves.
+                if !cluster.is_compute() {
+                    tokio::spawn(replicas::observe_lease(cluster.clone(), node, lease));
+                }
                 clients.spawn_all(cluster, node);
             }
             _ => {}

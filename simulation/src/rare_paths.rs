@@ -29,6 +29,7 @@ rare_paths! {
     EarlyElection = "the leader refuses connections",
     BlockedLeaderResigned = "the other voters cannot connect to this node",
     DistantLeaderResigned = "much slower than those of another voter",
+    LossyLeaderResigned = "lose packets, which delays its commits",
     LeaderMuted = "sends no heartbeats until",
     DrainedLeaderHandedOver = "leadership transferred",
     NodeIsolated = "this node is isolated",

@@ -1,12 +1,11 @@
 //! Compares the nodes with each other: one cluster id, unique node ids, equal state hashes, and respected leases.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::ids::ClusterId;
 use cluster::node::Cluster;
-use cluster::proto::NodeRecord;
 use cluster::state::StateHash;
 
 use crate::rare_paths::RarePath;
@@ -21,10 +20,8 @@ struct Observations {
     machines: BTreeMap<u64, String>,
     /// The state hash after each entry, and the machine that reported it first.
     hashes: BTreeMap<u64, (StateHash, String)>,
-    /// By node and incarnation: the first and the latest of the consecutive samples in which it held its lease.
-    leases_ms: BTreeMap<(u64, u64), (u64, u64)>,
-    /// The node, incarnation and time of each record that marks a node as down.
-    downs: BTreeSet<(u64, u64, u64)>,
+    /// When any node first applied a record that marks a node as down, by the record's node, incarnation and time.
+    downs_ms: BTreeMap<(u64, u64, u64), u64>,
 }
 
 thread_local! {
@@ -61,8 +58,8 @@ pub fn record_member(cluster_id: ClusterId, node: u64) {
     });
 }
 
-/// Samples a member for as long as its process runs.
-pub async fn observe(cluster: Cluster, node: u64, lease: Duration) {
+/// Watches a member's state for as long as its process runs.
+pub async fn observe(cluster: Cluster) {
     let state = cluster.state();
     let mut records = state.watch_nodes();
     let applied = || state.applied().map_or(0, |log_id| log_id.index);
@@ -74,10 +71,11 @@ pub async fn observe(cluster: Cluster, node: u64, lease: Duration) {
             .is_ok()
         {
             for record in state.known_nodes().iter().filter(|record| !record.alive) {
-                check_down(record, lease);
+                let down = (record.id, record.incarnation, record.changed_ms);
+                let now_ms = trace::now_ms();
+                OBSERVATIONS.with_borrow_mut(|seen| *seen.downs_ms.entry(down).or_insert(now_ms));
             }
         }
-        sample_lease((node, cluster.incarnation()), cluster.holds_lease());
         for index in compared + 1..=applied() {
             match state.hash_at(index) {
                 Some(hash) => compare_hash(index, hash),
@@ -106,38 +104,39 @@ pub fn compare_hash(index: u64, hash: StateHash) {
     });
 }
 
-fn sample_lease(holder: (u64, u64), holds_lease: bool) {
-    let now_ms = trace::now_ms();
-    OBSERVATIONS.with_borrow_mut(|seen| {
-        let previous = seen.leases_ms.remove(&holder);
-        let unbroken = previous.filter(|(_, latest_ms)| now_ms <= latest_ms + SAMPLE_PERIOD_MS);
-        if holds_lease {
-            let since_ms = unbroken.map_or(now_ms, |(since_ms, _)| since_ms);
-            seen.leases_ms.insert(holder, (since_ms, now_ms));
-        }
-    });
-}
-
-/// A leader may mark a node as down only after a whole lease of silence. The node can have regained its lease while
-/// that entry was being committed, but it cannot have held the lease all the time.
-fn check_down(record: &NodeRecord, lease: Duration) {
-    let now_ms = trace::now_ms();
-    OBSERVATIONS.with_borrow_mut(|seen| {
-        let is_new = seen
-            .downs
-            .insert((record.id, record.incarnation, record.changed_ms));
-        let Some(&(since_ms, latest_ms)) = seen.leases_ms.get(&(record.id, record.incarnation))
-        else {
-            return;
+/// Checks that a member is not marked down while it holds its lease, which is what lets its tasks have side effects.
+///
+/// A leader decides after a whole lease of silence. The member can regain its lease while that entry is being
+/// committed, but it cannot have held the lease all the time.
+pub async fn observe_lease(cluster: Cluster, node: u64, lease: Duration) {
+    let mut since_ms = trace::now_ms();
+    loop {
+        let asleep_ms = trace::now_ms();
+        let period = Duration::from_millis(SAMPLE_PERIOD_MS);
+        let had_lease = cluster.holds_lease();
+        let has_lapsed = if had_lease {
+            tokio::time::timeout(period, cluster.lease_lost())
+                .await
+                .is_ok()
+        } else {
+            tokio::time::sleep(period).await;
+            true
         };
-        let held = Duration::from_millis(latest_ms - since_ms);
-        // A compute node ends its own incarnation when it leaves.
-        if is_new && !record.compute && held >= lease && now_ms <= latest_ms + SAMPLE_PERIOD_MS {
-            let name = &record.name;
-            trace::violate(
-                "respected leases",
-                format_args!("{name} was marked down after holding its lease for {held:?}"),
-            );
+        let now_ms = trace::now_ms();
+        // A process that was paused has missed what happened to its lease.
+        if has_lapsed || now_ms > asleep_ms + SAMPLE_PERIOD_MS {
+            since_ms = now_ms;
         }
-    });
+        let protected_ms = since_ms + lease.as_millis() as u64..now_ms;
+        let incarnation = cluster.incarnation();
+        OBSERVATIONS.with_borrow(|seen| {
+            let own = seen.downs_ms.range((node, incarnation, 0)..=(node, incarnation, u64::MAX));
+            if let Some(down_ms) = own.map(|(_, down_ms)| down_ms).find(|down_ms| protected_ms.contains(down_ms)) {
+                trace::violate(
+                    "respected leases",
+                    format_args!("node {node} was marked down at {down_ms} ms, but has held its lease since {since_ms} ms"),
+                );
+            }
+        });
+    }
 }

@@ -40,7 +40,7 @@ pub fn stop_clients() {
 /// What a client knows about its write.
 #[derive(Debug)]
 enum WriteResult {
-    /// The write took effect with the entry at this index.
+    /// The write took effect with the entry at this index, or with an earlier copy of that entry.
     Applied(u64, Outcome),
     /// The state machine refused it, and reported this value.
     Refused(Reason, u64),

@@ -23,14 +23,13 @@ const SESSION_ID: [u8; 16] = [2; 16];
 struct Commit {
     heap: u64,
     fence: u64,
-    index: u64,
     acknowledged_ms: u64,
 }
 
 #[derive(Default)]
 struct History {
-    /// The fences of the acknowledged claims. A fence is the log index of its claim.
-    fences: BTreeSet<u64>,
+    /// The highest fence of the acknowledged claims that found the session at each heap.
+    claims: BTreeMap<u64, u64>,
     /// By parent.
     commits: BTreeMap<u64, Commit>,
     rejected_heaps: BTreeSet<u64>,
@@ -50,27 +49,20 @@ impl History {
                 format_args!("heaps {sibling} and {heap} both follow heap {parent}"),
             );
         }
-        self.check_fences();
+        self.check_fence(parent);
     }
 
-    fn check_fences(&self) {
-        for Commit {
-            heap, fence, index, ..
-        } in self.commits.values()
+    /// A claim returns the session's heap, so whatever follows that heap was committed after the claim.
+    fn check_fence(&self, parent: u64) {
+        if let Some(Commit { heap, fence, .. }) = self.commits.get(&parent)
+            && let Some(claim) = self.claims.get(&parent).filter(|claim| *claim > fence)
         {
-            if let Some(later) = self
-                .fences
-                .range(fence + 1..)
-                .next()
-                .filter(|later| *later < index)
-            {
-                trace::violate(
-                    "no commit past a fence",
-                    format_args!(
-                        "entry {index} committed heap {heap} with fence {fence}, after the claim at {later}"
-                    ),
-                );
-            }
+            trace::violate(
+                "no commit past a fence",
+                format_args!(
+                    "heap {heap} was committed with fence {fence}, after the claim with fence {claim}"
+                ),
+            );
         }
     }
 }
@@ -137,8 +129,10 @@ async fn claim(cluster: &Cluster, node: u64, client: &mut Client) -> Option<Sess
     ));
     trace::count_operation("session claims");
     HISTORY.with_borrow_mut(|history| {
-        history.fences.insert(claim.fence);
-        history.check_fences();
+        let head = heap_number(&claim.heap_id);
+        let fence = history.claims.entry(head).or_default();
+        *fence = claim.fence.max(*fence);
+        history.check_fence(head);
     });
     Some(claim)
 }
@@ -164,7 +158,6 @@ async fn commit(cluster: &Cluster, fence: u64, parent: u64, client: &mut Client)
         let commit = Commit {
             heap,
             fence,
-            index,
             acknowledged_ms: trace::now_ms(),
         };
         HISTORY.with_borrow_mut(|history| history.add_commit(parent, commit));

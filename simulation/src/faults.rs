@@ -86,6 +86,14 @@ impl World {
         self.inject(fault, leader.map_or(any, |(leader, _)| leader), duration_ms);
     }
 
+    /// Injects a fault of any link or process. Some last longer than a founder waits for a planned member.
+    pub fn inject_fault_at_start(&mut self) {
+        let fault = pick(&mut self.rng, Fault::LASTING);
+        let target = self.rng.usize(..self.nodes.len());
+        let duration_ms = pick(&mut self.rng, &[100, 500, 2000, 15_000]);
+        self.inject(fault, target, duration_ms);
+    }
+
     /// Injects a fault, unless it would have no effect or break an assumption.
     pub fn inject(&mut self, fault: Fault, target: usize, duration_ms: u64) {
         let target = match fault {
@@ -148,7 +156,10 @@ impl World {
     /// Whether one node can start empty. If a majority of the peers were empty, they would rightly form a new cluster.
     fn can_spare_a_disk(&self) -> bool {
         let have_all_joined = (0..self.nodes.len()).all(|index| self.id_of(index).is_some());
-        let has_three_voters = |(_, status)| self.voters(&status).len() >= 3 && !status.joint;
+        // Until the first commit, only the founder knows the members.
+        let has_three_voters = |(_, status)| {
+            self.voters(&status).len() >= 3 && !status.joint && status.committed_index > 0
+        };
         !self.operator.has_lost_disk
             && self.plan.peers >= 3
             && have_all_joined

@@ -22,6 +22,8 @@ const POLL_PERIOD_MS: u64 = 50;
 const STEADY_ROUNDS: u32 = 9;
 /// Longer than a founder waits for missing peers before it forms a cluster.
 const FORMATION_MS: u64 = 4000;
+/// Longer than a founder waits before it leaves a silent member out of its plan.
+const REVISION_MS: u64 = 14_000;
 
 /// Runs all phases.
 pub fn run(world: &mut World) -> Result<(), Violated> {
@@ -55,7 +57,14 @@ fn inject_faults(world: &mut World) -> Result<(), Violated> {
                 .rng
                 .u64(..=spread_ms / 2 + 20 * world.plan.latency_ms_max);
             world.run_for(pause_ms)?;
-            world.inject_random_fault();
+            world.inject_fault_at_start();
+        }
+        let is_planning = |world: &World| {
+            let phase = world.nodes[0].inspect(|cluster| cluster.phase().borrow().clone());
+            matches!(phase, Some(Phase::Waiting { .. }))
+        };
+        while is_planning(world) && world.now_ms < REVISION_MS {
+            world.run_for(POLL_PERIOD_MS)?;
         }
     } else {
         require(

@@ -9,6 +9,7 @@ import re
 import subprocess
 import sys
 import tomllib
+from typing import Any
 
 
 def allowed(expression: str, licences: set[str]) -> bool:
@@ -42,13 +43,26 @@ def allowed(expression: str, licences: set[str]) -> bool:
     return alternatives()
 
 
+def packages_of(manifest: str, targets: list[str]) -> list[dict[str, Any]]:
+    command = ["cargo", "metadata", "--locked", "--format-version", "1", "--manifest-path", manifest]
+    for target in targets:
+        command += ["--filter-platform", target]
+    packages: list[dict[str, Any]] = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)["packages"]
+    return packages
+
+
+def release_series(package: dict[str, Any]) -> tuple[str, str]:
+    """A package's name, and the part of its version that compatible versions share."""
+    major, minor = package["version"].split(".")[:2]
+    return package["name"], major if major != "0" else f"0.{minor}"
+
+
 def main() -> int:
     with open("deny.toml", "rb") as file:
         rules = tomllib.load(file)
-    command = ["cargo", "metadata", "--locked", "--format-version", "1"]
-    for target in rules["graph"]["targets"]:
-        command += ["--filter-platform", target]
-    metadata = json.loads(subprocess.run(command, check=True, capture_output=True).stdout)
+    product = packages_of("Cargo.toml", rules["graph"]["targets"])
+    simulation = packages_of("simulation/Cargo.toml", rules["graph"]["targets"])
+    metadata = {"packages": list({package["id"]: package for package in product + simulation}.values())}
     licences = set(rules["licenses"]["allow"])
     banned = {ban["crate"]: ban["reason"] for ban in rules["bans"]["deny"]}
     faults = []
@@ -66,6 +80,10 @@ def main() -> int:
         for dependency in package["dependencies"] if package["source"] is None else []:
             if dependency["req"] == "*" and "path" not in dependency:
                 faults.append(f"{package['name']} takes any version of {dependency['name']}")
+    versions = {release_series(package): package["version"] for package in product}
+    for package in simulation:
+        if versions.get(release_series(package), package["version"]) != package["version"]:
+            faults.append(f"the simulation has another version of {package['name']}: copy Cargo.lock there, and run `cargo fetch`")
     for fault in faults:
         print(f"dependencies: {fault}", file=sys.stderr)
     print(f"dependencies: {len(metadata['packages'])} checked, {len(faults)} faults")

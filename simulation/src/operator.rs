@@ -38,7 +38,7 @@ pub struct Operator {
     pub has_lost_disk: bool,
     pub has_reduced_voters: bool,
     removed_machine: Option<usize>,
-    /// The requests to repeat while the leader still has a record of the node with this id.
+    /// The requests to repeat while the leader still knows the node with this id.
     removals: Vec<(Request, u64)>,
     next_retry_ms: u64,
     /// The requests that change the members or drain a node.
@@ -93,20 +93,18 @@ impl World {
         }
         self.operator.next_retry_ms = self.now_ms + RETRY_PERIOD_MS;
         self.operator.in_flight.retain(|task| !task.is_finished());
-        let Some((leader, _)) = self.leader().filter(|_| self.operator.in_flight.is_empty()) else {
+        let Some((leader, status)) = self.leader().filter(|_| self.operator.in_flight.is_empty())
+        else {
             return;
         };
         let leader = &self.nodes[leader];
         let known = leader.inspect(|cluster| cluster.state().known_nodes());
-        let known: BTreeSet<u64> = known
-            .into_iter()
-            .flatten()
-            .map(|record| record.id)
+        let recorded = known.into_iter().flatten().map(|record| record.id);
+        // A founding member has no record until it has registered, and a half-removed one has nothing else.
+        let known: BTreeSet<u64> = recorded
+            .chain(status.members.iter().map(|member| member.node))
             .collect();
-        // A leader that has just started may not have applied the records yet.
-        self.operator
-            .removals
-            .retain(|(_, id)| known.is_empty() || known.contains(id));
+        self.operator.removals.retain(|(_, id)| known.contains(id));
         if let Some(&(request, id)) = self.operator.removals.first() {
             let task = leader.spawn(|cluster| send(cluster, request, id));
             self.operator.in_flight.extend(task);

@@ -67,6 +67,7 @@ impl Fault {
         Self::SlowLinks,
         Self::OneSlowLink,
         Self::PacketLoss,
+        Self::PacketLoss,
         Self::WrongMtu,
         Self::BlockedPort,
         Self::RefusedPort,
@@ -194,7 +195,7 @@ impl World {
                 let delay_ms_max = pick(rng, &[100, 250, 700]);
                 Effect::DelaysMs(rng.u64(30..=delay_ms_max))
             }
-            Fault::PacketLoss => Effect::DropsPercent(rng.u32(2..=50)),
+            Fault::PacketLoss => Effect::DropsPercent(rng.u32(5..=40)),
             Fault::WrongMtu => Effect::DropsLargePackets,
             Fault::BlockedPort => Effect::BlocksPort,
             Fault::RefusedPort => Effect::RefusesPort,

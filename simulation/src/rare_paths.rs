@@ -35,6 +35,7 @@ rare_paths! {
     NodeIsolated = "this node is isolated",
     NodeMarkedDown = "marking it down",
     // Membership.
+    ClusterPlanned = "forming a cluster",
     JoinRetried = "cannot join the cluster yet",
     PlanNotAccepted = "has not accepted the plan",
     EmptiedMemberReplaced = "returned with an empty data directory",

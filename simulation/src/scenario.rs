@@ -51,8 +51,19 @@ fn inject_faults(world: &mut World) -> Result<(), Violated> {
         for node in &mut world.nodes {
             node.wakes_ms = world.rng.u64(..=spread_ms);
         }
+        if world.rng.bool() {
+            // The founder is now about to distribute its plan.
+            while !trace::has_reached(RarePath::ClusterPlanned) && world.now_ms < REVISION_MS {
+                world.run_for(1)?;
+            }
+            let pause_ms = world
+                .rng
+                .u64(..=4 * world.plan.latency_ms_max + world.plan.sync_ms_max);
+            world.run_for(pause_ms)?;
+            world.inject_fault_at_start();
+        }
         // A cluster forms within a few round trips, so faults must be dense to hit that window.
-        for _ in 0..world.rng.u32(1..=4) {
+        for _ in 0..world.rng.u32(1..=3) {
             let pause_ms = world
                 .rng
                 .u64(..=spread_ms / 2 + 20 * world.plan.latency_ms_max);

@@ -96,6 +96,11 @@ pub fn reach(path: RarePath) {
     TRACE.with_borrow_mut(|trace| trace.report.paths.insert(path));
 }
 
+/// Whether the seed has reached a path.
+pub fn has_reached(path: RarePath) -> bool {
+    TRACE.with_borrow(|trace| trace.report.paths.contains(&path))
+}
+
 /// Fails the seed. `property` names the check.
 pub fn violate(property: &str, details: fmt::Arguments<'_>) {
     note(format_args!("VIOLATION of {property}: {details}"));

@@ -281,13 +281,8 @@ impl Network {
             }
             match impairment.effect {
                 Effect::DropsAll => return Fate::Lost,
-                Effect::DropsPercent(percent) if needs_retry => {
-                    // Selective acknowledgements let each packet be retried independently.
-                    let mut retry_delay_ms = RETRY_MS_MIN;
-                    while chance(&mut self.rng, percent) {
-                        delay_ms += retry_delay_ms;
-                        retry_delay_ms = (retry_delay_ms * 2).min(RETRY_MS_MAX);
-                    }
+                Effect::DropsPercent(percent) if needs_retry && chance(&mut self.rng, percent) => {
+                    return Fate::Lost;
                 }
                 Effect::DropsLargePackets if segment.payload.len() > SMALL_PAYLOAD_BYTES => {
                     return Fate::Lost;

@@ -195,7 +195,7 @@ impl World {
                 let delay_ms_max = pick(rng, &[100, 250, 700]);
                 Effect::DelaysMs(rng.u64(30..=delay_ms_max))
             }
-            Fault::PacketLoss => Effect::DropsPercent(rng.u32(5..=40)),
+            Fault::PacketLoss => Effect::DropsPercent(rng.u32(10..=35)),
             Fault::WrongMtu => Effect::DropsLargePackets,
             Fault::BlockedPort => Effect::BlocksPort,
             Fault::RefusedPort => Effect::RefusesPort,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use base::cluster_settings::RaftTimings;
 use cluster::node::{Cluster, Phase};
 use tokio::task::JoinHandle;
 
@@ -123,7 +124,13 @@ fn serve_with_faulty_minority(world: &mut World) -> Result<(), Violated> {
     world.run_for(1)?;
     let mut are_all_down = true;
     for &target in &faulty {
-        let fault = pick(&mut world.rng, Fault::LASTING);
+        // Long timeouts let a leader with lossy links keep its lease, which is the harder case.
+        let has_long_timeouts = world.plan.timings != RaftTimings::default();
+        let fault = if has_long_timeouts && target == leader && chance(&mut world.rng, 75) {
+            Fault::PacketLoss
+        } else {
+            pick(&mut world.rng, Fault::LASTING)
+        };
         world.inject(fault, target, 10 * PROGRESS_MS_MAX);
         are_all_down &= matches!(fault, Fault::Kill | Fault::PowerLoss);
     }

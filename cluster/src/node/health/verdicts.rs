@@ -18,6 +18,8 @@ use crate::node::core::{Core, MemberParts};
 const ROUNDS_MIN: u32 = 3;
 /// Minimum time between two resignations of a distant leader that still works. Each one interrupts the writes.
 const OPTIONAL_RESIGNATION_INTERVAL: Duration = Duration::from_secs(30);
+/// How long a node that has resigned stands in no election, in thresholds. The others need little more than one.
+const ABSTENTION_THRESHOLDS: u32 = 3;
 
 /// Turns the measurements of consecutive rounds into verdicts.
 #[derive(Default)]
@@ -55,7 +57,11 @@ impl Monitor {
         let steadier = self.steadier_voters(core, member, &unusable);
 
         // A blocked node can still request votes, and would become a leader that no follower can use.
-        member.raft.runtime_config().elect(successors.is_none());
+        // A node that has just resigned has the longest log, and would win again if its transfer got lost.
+        let abstention = core.connectivity.threshold * ABSTENTION_THRESHOLDS;
+        let abstains = (self.resigned).is_some_and(|(_, at)| at.elapsed() < abstention);
+        let may_stand = successors.is_none() && !abstains;
+        member.raft.runtime_config().elect(may_stand);
         self.update_isolation(core);
         self.update_mute(core, member, &unusable);
         if let Some(successors) = successors.filter(|_| self.blocked_rounds >= ROUNDS_MIN) {

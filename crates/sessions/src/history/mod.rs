@@ -6,9 +6,9 @@
 //! * `inspect`: read-only inspection of a heap; `compare`: compares the globals of two heaps.
 //! * `inspector`: admits inspections and charges their CPU time.
 
+pub(crate) mod carried;
 pub(super) mod compare;
 pub(super) mod create;
-pub(crate) mod carried;
 mod engine_policy;
 pub(super) mod forks;
 pub(super) mod inspect;

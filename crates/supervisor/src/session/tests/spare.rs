@@ -20,7 +20,9 @@ fn skip_without_spares() -> bool {
     // SAFETY: both lists of buffers are empty, so the kernel accesses no memory.
     let is_denied = unsafe { libc::process_vm_writev(pid, ptr::null(), 0, ptr::null(), 0, 0) } < 0;
     if is_denied {
-        skip("spare processes need `process_vm_writev`; see docs/reference/install.md#container-image");
+        skip(
+            "spare processes need `process_vm_writev`; see docs/reference/install.md#container-image",
+        );
     }
     is_denied
 }

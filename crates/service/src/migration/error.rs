@@ -33,9 +33,6 @@ pub enum Error {
     /// The sessions could not be read.
     #[error(transparent)]
     Sessions(#[from] sessions::Error),
-    /// The programs could not be read.
-    #[error(transparent)]
-    Tasks(#[from] tasks::Error),
 }
 
 /// Why one session stays in its engine. The session is unchanged, unless the outcome of its move is unknown.

@@ -14,7 +14,8 @@ impl Migrator {
     #[boxed]
     pub async fn set_policy(&self, request: &MoveEngineRequest) -> Result<MoveEngineReply, Error> {
         let engine = self.engines.find(&request.id).await?;
-        let sessions = self.session_count(&engine.id).await?;
+        let counts = self.cluster.state().engine_counts(&engine.id).await;
+        let sessions = counts.map_err(sessions::Error::from)?.sessions;
         let mut policy = None;
         if !request.stop {
             if request.sweep_percent > 100 {
@@ -39,11 +40,5 @@ impl Migrator {
         let index = self.engines.set_move_policy(engine, policy).await?;
         self.executions.await_peers(index).await;
         Ok(MoveEngineReply { id, sessions })
-    }
-
-    async fn session_count(&self, engine: &[u8]) -> Result<u64, Error> {
-        let engines = self.engines.list().await?;
-        let found = engines.iter().find(|info| info.record.id == engine);
-        Ok(found.map_or(0, |info| info.sessions))
     }
 }

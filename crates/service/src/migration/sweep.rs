@@ -103,10 +103,9 @@ impl Mover {
         while self.may_sweep(engine, policy) {
             let started = Instant::now();
             let mut page = state
-                .sessions(&Name::from_stored(""), after.as_ref(), PAGE_ROWS_MAX)
+                .engine_sessions(engine, after.as_ref(), PAGE_ROWS_MAX)
                 .await?;
             after = page.rows.last().map(|last| Name::from_stored(&last.name));
-            page.rows.retain(|session| session.engine_id == engine);
             let nodes = self.sweeping_nodes(engine);
             page.rows.retain(|session| {
                 sessions.due_move(session, MoveTrigger::Sweep).is_some()

@@ -46,6 +46,12 @@ export class OriginIndex {
     this.#add(names.map((name) => [ownValue(global, name), { ...root, path: [name] }]));
   }
 
+  /** Adds a built-in that the session has replaced. @param {unknown} value @param {string[]} path */
+  addOriginal(value, path) {
+    if (path[0].startsWith("node:")) this.#add([[value, { loader: "require", specifier: path[0], path: path.slice(1) }]]);
+    else this.#add([[value, { loader: "global", specifier: "", path }]]);
+  }
+
   /** @param {string[]} history */
   async addImportsOf(history) {
     for (const code of history) {

@@ -9,7 +9,6 @@ import argparse
 import contextlib
 import http.client
 import json
-import os
 import statistics
 import subprocess
 import time
@@ -19,6 +18,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from tests.harness.conda_fixtures import conda_program
+from tests.harness.cpu_time import cpu_ms
 from tests.harness.databases import PostgreSql
 from tests.harness.npm_fixtures import npm_fixture
 from tests.harness.testbed import Node
@@ -58,18 +58,6 @@ TABLE = f"""create table orders as select id, 'customer ' || id as name, id * 1.
 class Sample(NamedTuple):
     elapsed_ms: float
     cpu_ms: float
-
-
-def cpu_ms(pid: int) -> float:
-    """The CPU time of a process and its descendants, including those that have exited."""
-    process = Path(f"/proc/{pid}")
-    total = 0.0
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        total += sum(map(int, (process / "stat").read_text().rpartition(")")[2].split()[11:15])) * 1000 / os.sysconf("SC_CLK_TCK")
-    for children in process.glob("task/*/children"):
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            total += sum(cpu_ms(int(child)) for child in children.read_text().split())
-    return total
 
 
 def sample(pid: int, count: int, measure: Callable[[], float]) -> Sample:

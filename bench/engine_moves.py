@@ -12,7 +12,7 @@ import urllib.request
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from bench.databases import cpu_ms
+from tests.harness.cpu_time import cpu_ms
 from tests.harness.python_runtime import runtime_directory
 from tests.harness.testbed import Node
 

@@ -69,7 +69,7 @@ def test_a_session_moves_at_its_next_run(old_binary):
         # An upload moves the session, and leaves the notice for the next code.
         client.upload("clock", "new.txt", b"new")
         assert engine_of(client, "clock") != engine
-        assert len(notices(client.call("/api/sessions/clock/fork", {"name": "fork"}))) == 1
+        assert len(notices(client.call("/api/sessions", {"name": "fork", "from": "clock"}))) == 1
         for count in (2, 3, 9):
             status, refusal = client.send("/api/sessions/clock/reset", {"commit": -count})
             assert status == 400 and "reflog" in refusal["detail"], refusal

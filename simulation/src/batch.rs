@@ -39,6 +39,8 @@ impl Batch {
     pub fn run(&self) -> bool {
         let next = AtomicUsize::new(0);
         let (sender, reports) = mpsc::sync_channel(0);
+        // `cargo run` replaces itself with this process, which thereby inherits the CPU time of the build.
+        let build_cpu_secs = children_cpu_secs();
         let mut summary = Summary::default();
         std::thread::scope(|scope| {
             for _ in 0..self.jobs.get() {
@@ -61,7 +63,7 @@ impl Batch {
                 summary.add(seed, report);
             }
         });
-        summary.print();
+        summary.print(children_cpu_secs() - build_cpu_secs);
         summary.failures == 0 && summary.has_coverage()
     }
 
@@ -121,7 +123,7 @@ impl Summary {
         }
     }
 
-    fn print(&self) {
+    fn print(&self, cpu_secs: f64) {
         for (title, counts) in [("Faults", &self.faults), ("Operations", &self.operations)] {
             println!("\n{title}: {}", counts.values().sum::<u64>());
             for (name, count) in counts {
@@ -133,11 +135,10 @@ impl Summary {
             println!("{:>10}  {path:?}", self.paths.get(path).unwrap_or(&0));
         }
         println!(
-            "\n{} seeds, {} failed, {} s of simulated time, {:.1} s of CPU time",
+            "\n{} seeds, {} failed, {} s of simulated time, {cpu_secs:.1} s of CPU time",
             self.seeds,
             self.failures,
             self.simulated_ms / 1000,
-            children_cpu_secs().unwrap_or(f64::NAN)
         );
     }
 
@@ -157,10 +158,10 @@ impl Summary {
 }
 
 /// The user and system time of the finished child processes.
-fn children_cpu_secs() -> Option<f64> {
-    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    let (_, fields) = stat.rsplit_once(')')?;
+fn children_cpu_secs() -> f64 {
+    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    let fields = stat.rsplit(')').next().unwrap_or_default();
     let times = fields.split_whitespace().skip(13).take(2);
-    let ticks: Option<f64> = times.map(|ticks| ticks.parse::<f64>().ok()).sum();
-    Some(ticks? / TICKS_PER_SEC)
+    let ticks: f64 = times.map(|ticks| ticks.parse().unwrap_or(f64::NAN)).sum();
+    ticks / TICKS_PER_SEC
 }

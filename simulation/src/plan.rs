@@ -99,7 +99,8 @@ impl Plan {
             sync_ms_max: pick(rng, &[0, 2, 10, 30]),
             client_pause_ms_max: pick(rng, &[300, 800, 800, 1500, 1500]),
             faults,
-            has_faulty_start: chance(rng, 25),
+            // The members' levels are unknown only while the cluster forms.
+            has_faulty_start: chance(rng, if old_level.is_some() { 70 } else { 25 }),
             fault_phase_ms: rng.u64(1500..=6000),
             fault_pause_ms_max: pick(rng, &[300, 800, 2000]),
             fault_duration_ms_max: pick(rng, &[500, 2000, 6000]),

@@ -37,8 +37,11 @@ pub struct World {
 impl World {
     pub fn new(plan: Plan, mut rng: Rng) -> Self {
         let (network, hosts) = Network::new(plan.machines(), plan.latency_ms_max, rng.fork());
+        let oldest = plan.old_level.map(|_| rng.usize(..plan.machines()));
         let create = |(index, host)| {
-            let old_level = plan.old_level.filter(|_| index == 0 || rng.bool());
+            let old_level = plan
+                .old_level
+                .filter(|_| Some(index) == oldest || rng.bool());
             Node::new(
                 index,
                 host,

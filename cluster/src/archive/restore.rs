@@ -245,6 +245,7 @@ impl Restore {
                 cluster_id,
                 node,
                 log_begun: true,
+                founding_level: None,
             })?;
         Ok(RestoredCluster {
             cluster_id,

@@ -2,8 +2,10 @@
 
 use base::ids::{ClusterId, MalformedId, NodeName};
 
+use super::joiner_level::LEVEL_OF_0_1_0;
 use super::marker::{Marker, MembershipState};
 use crate::proto::AdoptRequest;
+use crate::state::LEVEL;
 
 /// A parsed `Adopt` request.
 #[derive(Clone, Debug)]
@@ -14,6 +16,7 @@ pub(crate) struct Adoption {
     node: u64,
     from: NodeName,
     start: bool,
+    founding_level: Option<u32>,
     /// Whether the node must not request promotion to voter.
     pub stay_learner: bool,
 }
@@ -43,7 +46,11 @@ impl TryFrom<AdoptRequest> for Adoption {
             .supersedes
             .iter()
             .map(|id| ClusterId::try_from(&id[..]));
+        // An older founder sends no founding level, but is itself a member that may not have reported its level.
+        let founder_level = request.level.max(LEVEL_OF_0_1_0);
+        let is_older_founder = !request.start && founder_level < LEVEL;
         Ok(Self {
+            founding_level: (request.founding_level).or(is_older_founder.then_some(founder_level)),
             name: request.name,
             cluster_id: ClusterId::try_from(&request.cluster_id[..])?,
             supersedes: supersedes.collect::<Result<_, _>>()?,
@@ -72,6 +79,7 @@ impl Adoption {
                 cluster_id,
                 node,
                 from,
+                ..
             } => {
                 let same = *cluster_id == self.cluster_id && *node == self.node;
                 let revised = *from == self.from && self.supersedes.contains(cluster_id);
@@ -103,12 +111,13 @@ impl Adoption {
     fn standing(&self) -> MembershipState {
         let (cluster_id, node) = (self.cluster_id, self.node);
         if self.start {
-            MembershipState::member(cluster_id, node)
+            MembershipState::member(cluster_id, node, self.founding_level)
         } else {
             MembershipState::Adopted {
                 cluster_id,
                 node,
                 from: self.from.clone(),
+                founding_level: self.founding_level,
             }
         }
     }
@@ -126,6 +135,7 @@ mod tests {
             node: 2,
             from: from.parse().unwrap(),
             start: false,
+            founding_level: None,
             stay_learner: false,
         }
     }
@@ -156,13 +166,37 @@ mod tests {
                 Err(AdoptionError::Taken { .. })
             ));
         }
-        marker.standing = MembershipState::member(second, 2);
+        marker.standing = MembershipState::member(second, 2, None);
         take(&mut marker, &adoption(second, &[first], "n1")).expect("a late duplicate is accepted");
         let late = adoption(third, &[second], "n1");
         assert!(
             take(&mut marker, &late).is_err(),
             "a member may already have voted"
         );
+    }
+
+    #[test]
+    fn an_older_founder_sets_the_founding_level() {
+        let stored = |level, founding_level, start| {
+            let request = AdoptRequest {
+                cluster_id: ClusterId::random().to_vec(),
+                name: "n2".to_owned(),
+                from: "n1".to_owned(),
+                level,
+                founding_level,
+                start,
+                ..AdoptRequest::default()
+            };
+            let mut marker = Marker::new("n2".parse().unwrap());
+            take(&mut marker, &request.try_into().unwrap()).unwrap();
+            marker.founding_level()
+        };
+        assert_eq!(stored(LEVEL, None, false), None);
+        assert_eq!(stored(LEVEL, Some(11), false), Some(11));
+        assert_eq!(stored(LEVEL, Some(11), true), Some(11));
+        assert_eq!(stored(12, None, false), Some(12));
+        assert_eq!(stored(0, None, false), Some(LEVEL_OF_0_1_0));
+        assert_eq!(stored(12, None, true), None);
     }
 
     #[test]

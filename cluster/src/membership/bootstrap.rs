@@ -11,11 +11,13 @@
 //!   votes and entries that the node had promised to retain. The node never takes over that identity: it either
 //!   replaces the member under a new id (`automatic.rs`), or is rejected.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use base::ids::{ClusterId, NodeName};
 
 use super::discover::{Discovery, PeerInfo, discover, identify_request};
+use super::joiner_level::LEVEL_OF_0_1_0;
 use super::marker::{Marker, MarkerError, MembershipState, Plan, PlannedMember};
 use super::shared_directory::SharedDirectory;
 use crate::node::{Failure, Options, Phase};
@@ -98,7 +100,7 @@ impl Bootstrap<'_> {
                 MembershipState::Restoring => return Err(Failure::HalfRestored),
                 MembershipState::Empty if self.is_alone() => {
                     let me = self.planned(&marker, 1);
-                    self.plan(vec![me], Vec::new()).await?;
+                    self.plan(vec![me], Vec::new(), None).await?;
                 }
                 MembershipState::Empty if self.options.standby => {
                     (self.tell)(Phase::Waiting {
@@ -205,7 +207,8 @@ impl Bootstrap<'_> {
             let since = enough.then(|| *progress.majority_since.get_or_insert_with(Instant::now));
             progress.majority_since = since;
             if all || since.is_some_and(|since| since.elapsed() >= GRACE) {
-                return self.plan(members, Vec::new()).await;
+                let founding_level = self.founding_level(&members, &found);
+                return self.plan(members, Vec::new(), founding_level).await;
             }
         }
         // Wake up early if this node is adopted.
@@ -285,15 +288,31 @@ impl Bootstrap<'_> {
             .collect()
     }
 
+    /// The lowest feature level of the planned members, if their levels differ.
+    fn founding_level(&self, members: &[PlannedMember], found: &[PeerInfo]) -> Option<u32> {
+        let is_planned = |peer: &&PeerInfo| {
+            members
+                .iter()
+                .any(|member| member.name.as_str() == peer.name)
+        };
+        let mut levels: BTreeSet<u32> = (found.iter().filter(is_planned))
+            .map(|peer| peer.level.unwrap_or(LEVEL_OF_0_1_0))
+            .collect();
+        levels.insert(self.options.level);
+        levels.first().copied().filter(|_| levels.len() > 1)
+    }
+
     async fn plan(
         &self,
         members: Vec<PlannedMember>,
         supersedes: Vec<ClusterId>,
+        founding_level: Option<u32>,
     ) -> Result<(), Failure> {
         let plan = Plan {
             cluster_id: ClusterId::random(),
             supersedes,
             members,
+            founding_level,
         };
         tracing::info!(cluster_id = %plan.cluster_id, members = plan.members.len(), "forming a cluster");
         let step = self
@@ -363,7 +382,7 @@ impl Bootstrap<'_> {
         }
         let mut supersedes = plan.supersedes.clone();
         supersedes.push(plan.cluster_id);
-        self.plan(rest, supersedes).await
+        self.plan(rest, supersedes, plan.founding_level).await
     }
 
     /// Checks once whether the planned cluster has started. If not, waits one round for the founder to revise the plan.
@@ -390,9 +409,12 @@ impl Bootstrap<'_> {
         if started || is_left_out {
             let step = self.home.transition(move |marker| match marker.standing {
                 MembershipState::Adopted {
-                    cluster_id, node, ..
+                    cluster_id,
+                    node,
+                    founding_level,
+                    ..
                 } if cluster_id == adopted => Ok(Some(if started {
-                    MembershipState::member(cluster_id, node)
+                    MembershipState::member(cluster_id, node, founding_level)
                 } else {
                     MembershipState::Empty
                 })),
@@ -447,14 +469,14 @@ impl Bootstrap<'_> {
         let Ok(cluster_id) = ClusterId::try_from(&reply.cluster_id[..]) else {
             return Ok(false);
         };
-        let node = reply.node;
+        let member = MembershipState::member(cluster_id, reply.node, reply.founding_level);
         let wants_vote = !self.options.stay_learner && !self.options.compute;
         self.home
             .set_wants_vote(wants_vote)
             .await
             .map_err(marker_failure)?;
         let step = self.home.transition(move |marker| match marker.standing {
-            MembershipState::Empty => Ok(Some(MembershipState::member(cluster_id, node))),
+            MembershipState::Empty => Ok(Some(member)),
             _ => Err(()),
         });
         step.await.map_err(marker_failure).map(|step| step.is_ok())
@@ -478,6 +500,7 @@ async fn adopt(
         start: false,
         stay_learner: false,
         level,
+        founding_level: plan.founding_level,
     };
     let Ok(channel) = peers.connect(&member.address) else {
         return false;

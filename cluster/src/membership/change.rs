@@ -88,6 +88,7 @@ impl Members {
             from: self.0.home.marker().name.to_string(),
             start: true,
             level: self.0.options.level,
+            founding_level: self.0.home.marker().founding_level(),
             stay_learner,
         };
         let channel = self.0.peers.connect(address);

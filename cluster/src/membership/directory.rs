@@ -277,7 +277,7 @@ mod tests {
     fn only_a_removed_member_is_reset() {
         let root = tempfile::tempdir().unwrap();
         let mut directory = Directory::open(root.path(), None).unwrap();
-        let member = MembershipState::member(base::ids::ClusterId::random(), 4);
+        let member = MembershipState::member(base::ids::ClusterId::random(), 4, None);
         directory.set_membership_state(member.clone()).unwrap();
         let [log, blob] =
             ["raft/00000000000000000001.log", "blobs/data"].map(|entry| root.path().join(entry));

@@ -18,7 +18,7 @@ use crate::proto::command::Kind;
 use crate::proto::{ListKeysRequest, NodeDown, NodeUp};
 use crate::state::Feature;
 
-const LEVEL_OF_0_1_0: u32 = 3;
+pub(super) const LEVEL_OF_0_1_0: u32 = 3;
 const LEVEL_OF_0_2_0: u32 = 7;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Real incarnations are start times in milliseconds, so the node's own first one supersedes this one.

@@ -54,6 +54,9 @@ pub enum MembershipState {
         node: u64,
         /// The founder, which is the only node that may revise the plan.
         from: NodeName,
+        /// See [`Marker::founding_level`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        founding_level: Option<u32>,
     },
     /// The node is a member, and its Raft instance may vote.
     Member {
@@ -64,16 +67,20 @@ pub enum MembershipState {
         /// Whether the Raft log was created, so that a missing log means data loss. Older versions ignore this field.
         #[serde(default)]
         log_begun: bool,
+        /// See [`Marker::founding_level`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        founding_level: Option<u32>,
     },
 }
 
 impl MembershipState {
     /// The state of a member that has no log yet.
-    pub fn member(cluster_id: ClusterId, node: u64) -> Self {
+    pub fn member(cluster_id: ClusterId, node: u64, founding_level: Option<u32>) -> Self {
         Self::Member {
             cluster_id,
             node,
             log_begun: false,
+            founding_level,
         }
     }
 }
@@ -87,6 +94,9 @@ pub struct Plan {
     pub supersedes: Vec<ClusterId>,
     /// All initial members, including this node, ordered by id.
     pub members: Vec<PlannedMember>,
+    /// See [`Marker::founding_level`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub founding_level: Option<u32>,
 }
 
 /// An initial member of a planned cluster.
@@ -202,6 +212,17 @@ impl Marker {
         }
     }
 
+    /// The lowest feature level among the founding members, while they differ and some may not have reported theirs
+    /// (`founding_level.rs`). Older versions ignore this field.
+    pub fn founding_level(&self) -> Option<u32> {
+        match &self.standing {
+            MembershipState::Empty | MembershipState::Restoring => None,
+            MembershipState::Forming(plan) => plan.founding_level,
+            MembershipState::Adopted { founding_level, .. }
+            | MembershipState::Member { founding_level, .. } => *founding_level,
+        }
+    }
+
     /// The node's id, once it is a member.
     pub fn node(&self) -> Option<u64> {
         match &self.standing {
@@ -239,6 +260,7 @@ mod tests {
                 address: "127.0.0.1:1".into(),
                 directory_id: marker.directory_id,
             }],
+            founding_level: Some(11),
         });
         marker.write(directory.path()).unwrap();
         assert_eq!(
@@ -249,6 +271,7 @@ mod tests {
             cluster_id: ClusterId::random(),
             node: 7,
             log_begun: true,
+            founding_level: None,
         };
         marker.write(directory.path()).unwrap();
         assert_eq!(Marker::read(directory.path()).unwrap(), Some(marker));

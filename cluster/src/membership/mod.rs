@@ -9,6 +9,7 @@ mod copies;
 mod departure;
 mod directory;
 mod discover;
+pub(crate) mod founding_level;
 pub(crate) mod joiner_level;
 mod joint_consensus;
 mod leader_transfer;

@@ -146,6 +146,7 @@ impl Peer for PeerService {
                 Ok(Response::new(JoinReply {
                     cluster_id: cluster_id.to_vec(),
                     node,
+                    founding_level: self.core.home.marker().founding_level(),
                 }))
             }
             Err(ChangeError::NotLeader {

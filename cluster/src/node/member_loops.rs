@@ -21,10 +21,10 @@ use super::leadership::succession::succession_loop;
 use super::leadership::ticks::tick_switch_loop;
 use super::leadership::{hand_over_loop, log_leader_changes_loop};
 use super::phase::Failure;
-use super::registration::{is_engine_outdated, register_incarnation};
+use super::registration::{is_record_outdated, register_incarnation};
 use super::task_loop::{propose_all, rewind_loop, task_loop};
 use crate::leader::Retention;
-use crate::membership::{absence_loop, finish_joint_consensus_loop};
+use crate::membership::{absence_loop, finish_joint_consensus_loop, founding_level};
 use crate::peers::Purpose;
 use crate::proto::command::Kind;
 use crate::proto::peer_client::PeerClient;
@@ -96,9 +96,12 @@ async fn report_loop(core: Arc<Core>) {
         last_reported = core.load.borrow().task_slots;
         let status = report(&core, member).await;
         save_watermarks(&core).await;
+        if let Err(error) = founding_level::release(&core).await {
+            tracing::warn!(%error, "cannot raise this node's feature level yet; will retry");
+        }
         match status {
             Some(Standing::Down) => register_incarnation(Arc::clone(&core)).await,
-            Some(Standing::Alive) if is_engine_outdated(&core, member.node) => {
+            Some(Standing::Alive) if is_record_outdated(&core, member.node) => {
                 register_incarnation(Arc::clone(&core)).await;
             }
             Some(Standing::Removed) => {

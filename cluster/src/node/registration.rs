@@ -7,6 +7,7 @@ use base::names::Writer;
 
 use super::member_loops::{PROPOSAL_TIMEOUT, RETRY};
 use super::{Core, Failure};
+use crate::membership::founding_level::reported_level;
 use crate::membership::joiner_level::check_architecture;
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
@@ -40,7 +41,7 @@ pub(super) async fn register_incarnation(core: Arc<Core>) {
             .unwrap_or(&facts.engine_id)
             .clone(),
         http_address: facts.http_address.clone(),
-        level: core.options.level,
+        level: reported_level(&core),
     };
     wait_for_architecture_support(&core, member.node).await;
     for kind in [Kind::RegisterNode(register), Kind::NodeUp(up)] {
@@ -88,12 +89,12 @@ pub(super) async fn register_incarnation(core: Arc<Core>) {
     }
 }
 
-/// Returns whether the node has adopted an engine that its record does not name yet.
-pub(super) fn is_engine_outdated(core: &Core, node: u64) -> bool {
-    core.adopted_engine.get().is_some_and(|adopted| {
-        core.state
-            .known_node(node)
-            .is_some_and(|it| it.engine_id != *adopted)
+/// Returns whether the node has adopted an engine, or reports a level, that its record does not have yet.
+pub(super) fn is_record_outdated(core: &Core, node: u64) -> bool {
+    core.state.known_node(node).is_some_and(|record| {
+        let is_current = record.incarnation == core.incarnation;
+        (core.adopted_engine.get()).is_some_and(|adopted| record.engine_id != *adopted)
+            || (is_current && record.level < reported_level(core))
     })
 }
 

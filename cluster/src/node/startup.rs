@@ -339,6 +339,7 @@ async fn start_member(
             cluster_id,
             node,
             log_begun: true,
+            founding_level: plan.founding_level,
         };
         let step = core.home.transition(move |_| Ok::<_, ()>(Some(member)));
         step.await

@@ -32,6 +32,7 @@ pub(in crate::node) async fn require_log(core: &Core) -> Result<(), Failure> {
         cluster_id,
         node,
         log_begun,
+        founding_level,
     } = marker.standing
     else {
         // The node is still forming the cluster, so no peer relies on its log yet.
@@ -55,6 +56,7 @@ pub(in crate::node) async fn require_log(core: &Core) -> Result<(), Failure> {
         cluster_id,
         node,
         log_begun: true,
+        founding_level,
     };
     let step = core
         .home

@@ -8,6 +8,9 @@ use std::time::{Duration, Instant};
 
 /// The least that a lost packet adds to a round trip: Linux's minimum retransmission timeout.
 const RETRANSMISSION_DELAY: Duration = Duration::from_millis(200);
+/// A commit has stalled if it takes this much longer than a round trip: more than two retransmissions in a row. Unlike
+/// the other limits, this one does not grow with the election timeouts, because clients feel it all the same.
+pub(super) const COMMIT_STALL: Duration = Duration::from_millis(700);
 /// The number of delayed probes that make a link lossy. A pause of either process delays only one.
 const DELAYS_MIN: usize = 3;
 

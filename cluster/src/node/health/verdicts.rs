@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use openraft::async_runtime::WatchReceiver as _;
 
-use super::packet_loss::CommitDelay;
+use super::packet_loss::{COMMIT_STALL, CommitDelay};
 use super::probe::voter_sets;
 use crate::majority::is_majority;
 use crate::node::core::{Core, MemberParts};
@@ -175,7 +175,7 @@ impl Monitor {
             let committed = metrics.cluster_committed.map_or(0, |log_id| log_id.index);
             (self.commit_delay).update(metrics.last_log_index.unwrap_or(0), committed, now)
         };
-        if waited >= connectivity.threshold {
+        if waited >= COMMIT_STALL + core.majority_round_trip(member).unwrap_or_default() {
             self.stalled_at = Some(now);
         }
         let has_stalled = (self.stalled_at).is_some_and(|at| now - at < connectivity.loss_window());

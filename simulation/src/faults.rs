@@ -145,13 +145,24 @@ impl World {
             | Fault::FreezeInIsolation
             | Fault::Suspension
             | Fault::GracefulRestart => node.is_running(),
-            Fault::Upgrade => node.is_running() && node.level < cluster::state::LEVEL,
+            Fault::Upgrade => node.level < cluster::state::LEVEL && self.knows_all_levels(target),
             // A majority of the voters must keep their disks, so a seed either loses a disk or reduces its voters.
             Fault::EmptiedDisk => !self.operator.has_reduced_voters && self.can_spare_a_disk(),
             Fault::Removal => self.can_spare_a_disk(),
             Fault::Demotion => !self.operator.has_lost_disk && self.leader().is_some(),
             _ => true,
         }
+    }
+
+    /// Whether a node is running, and has seen every machine come up. A node that joins at the leader's own level does
+    /// not hold the cluster's level back until then, so an upgrade must wait for it (docs/upgrading.md).
+    fn knows_all_levels(&self, observer: usize) -> bool {
+        let records = self.nodes[observer].inspect(|cluster| cluster.state().known_nodes());
+        let up = records
+            .iter()
+            .flatten()
+            .filter(|record| record.incarnation > 0);
+        up.count() >= self.nodes.len()
     }
 
     /// Whether one node can start empty. If a majority of the peers were empty, they would rightly form a new cluster.

@@ -15,6 +15,8 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+from search_index import annotate_index, install_worker
+
 CONFIG = Path(__file__).resolve().parent
 ROOT = CONFIG.parents[1]
 DOCS = ROOT / "docs"
@@ -120,6 +122,8 @@ def build(directory: Path, site_url: str | None, source_url: str | None) -> None
     config.write_text((CONFIG / "zensical.yml").read_text() + "".join(f"{key}: {json.dumps(value)}\n" for key, value in settings.items()))
     if subprocess.run([sys.executable, "-m", "zensical", "build", "--strict", "--config-file", config], check=False).returncode:
         sys.exit("building the site failed; see the output above")
+    install_worker(directory / "html", directory / "npm")
+    annotate_index(directory / "html")
 
 
 def main() -> None:

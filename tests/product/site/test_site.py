@@ -2,13 +2,13 @@
 
 import difflib
 import json
-import subprocess
-import sys
+import re
 from html.parser import HTMLParser
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 import pytest
+import yaml
 from markdown_it import MarkdownIt
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -50,14 +50,6 @@ class Page(HTMLParser):
     def handle_data(self, data):
         if self.is_in_article:
             self.text.append(data)
-
-
-@pytest.fixture(scope="module")
-def site(tmp_path_factory):
-    directory = tmp_path_factory.mktemp("site")
-    build = [sys.executable, ROOT / "packaging/site/build.py", directory, "--site-url", SITE_URL, "--source-url", SOURCE_URL]
-    subprocess.run(build, check=True)
-    return directory / "html"
 
 
 @pytest.fixture(scope="module")
@@ -107,3 +99,9 @@ def test_the_search_index_has_every_page(site):
 def test_the_navigation_has_every_page(site):
     navigation = Page((site / "index.html").read_text().partition("<article")[0])
     assert {link.strip("./") or "." for link in navigation.links} >= set(PAGES.values())
+
+
+def test_the_manual_lists_every_alert_with_its_severity():
+    rules = yaml.safe_load((ROOT / "deploy/prometheus/rules.yml").read_text())["groups"][0]["rules"]
+    listed = re.findall(r"^\| `(McpV8\w+)` \| `(\w+)` \|", (DOCS / "monitoring.md").read_text(), re.MULTILINE)
+    assert dict(listed) == {rule["alert"]: rule["labels"]["severity"] for rule in rules}

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::node::{Failure, Status};
+use cluster::node::{Cluster, Failure, Phase, Status};
 use fastrand::Rng;
 
 use crate::network::{Machines, Network};
@@ -94,6 +94,10 @@ impl World {
         if let Some(exit) = self.nodes[index].exit() {
             self.handle_exit(index, exit);
         }
+        if self.is_too_old_to_join(index) {
+            self.nodes[index].kill();
+            self.nodes[index].level = cluster::state::LEVEL;
+        }
         let node = &mut self.nodes[index];
         if node.slow_disk_ends_ms <= self.now_ms {
             node.machine.disk.sync_ms_max.set(self.plan.sync_ms_max);
@@ -104,6 +108,17 @@ impl World {
             }
             node.wake(&self.plan, self.now_ms, &mut self.process_rng);
         }
+    }
+
+    /// Whether a node waits to join a cluster that has moved past its level. Its log then asks for an upgrade.
+    fn is_too_old_to_join(&self, index: usize) -> bool {
+        let node = &self.nodes[index];
+        let is_waiting =
+            |cluster: &Cluster| matches!(*cluster.phase().borrow(), Phase::Waiting { .. });
+        let is_ahead = |cluster: &Cluster| cluster.state().applied_level() > node.level;
+        node.level < cluster::state::LEVEL
+            && node.inspect(is_waiting) == Some(true)
+            && (self.nodes.iter()).any(|other| other.inspect(is_ahead) == Some(true))
     }
 
     /// Applies the remedy that the exit's message names. A node may fail only because of what was done to it.

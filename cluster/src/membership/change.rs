@@ -362,7 +362,7 @@ impl Members {
             })
         } else {
             Err(ChangeError::NotLeader {
-                leader: metrics.current_leader,
+                leader: parts.leader.known().map(|leader| leader.node),
             })
         }
     }

@@ -65,6 +65,11 @@ impl LeaderWatch {
     pub fn known(&self) -> Option<Leader> {
         let metrics = self.metrics.borrow_watched();
         let node = metrics.current_leader?;
+        // A leader that has lost its vote steps down, but Raft names it until a successor calls. None calls a removed node.
+        let has_stepped_down = node == metrics.id && metrics.state != ServerState::Leader;
+        if has_stepped_down {
+            return None;
+        }
         Some(Leader {
             node,
             term: metrics.vote.leader_id.term,

@@ -100,7 +100,12 @@ fn inject_faults(world: &mut World) -> Result<(), Violated> {
 fn serve_with_faulty_minority(world: &mut World) -> Result<(), Violated> {
     // Unless the operator has intervened, voters are only added, so any leader's view is good enough.
     let is_settled = !world.operator.has_lost_disk && !world.operator.has_reduced_voters;
-    let view = |world: &World| world.leader().filter(|(_, status)| !status.joint);
+    // Until the first commit, the cluster is still forming, and only the founder knows the members.
+    let view = |world: &World| {
+        world
+            .leader()
+            .filter(|(_, status)| !status.joint && status.committed_index > 0)
+    };
     if !is_settled || view(world).is_none() {
         recover(world)?;
         wait_until(world, "a leader has finished its changes", |world| {

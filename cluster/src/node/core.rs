@@ -28,6 +28,7 @@ use super::writes::propose::{Committed, Proposer, level_for};
 use crate::leader::{Liveness, Load};
 use crate::log::LogStore;
 use crate::membership::SharedDirectory;
+use crate::membership::founding_level::reported_level;
 use crate::peers::Peers;
 use crate::proto::command::Kind;
 use crate::raft::{LeaderContact, RaftSlot, Vacancy};
@@ -190,21 +191,53 @@ impl Core {
         deadline: Instant,
         give_up: impl Future<Output = ()> + Send,
     ) -> Result<Committed, ProposeError> {
-        let mut level = level_for(&kind, writer);
-        // A member that does not support the command would stop when applying it.
-        if let Some(node) = self.state.member_below_level(level) {
-            return Err(ProposeError::OlderMember { node });
-        }
-        for &preferred in crate::state::preferred_features(&kind, writer.principal, writer.owner) {
-            if preferred.level() > level && self.state.all_members_support(preferred) {
-                level = preferred.level();
+        let mut give_up = pin!(give_up);
+        let mut level = self.supported_level(&kind, writer)?;
+        if level > self.state.applied_level() && !self.has_applied_own_start() {
+            // The state may be too old to list all members, or even empty.
+            tokio::select! {
+                biased;
+                () = &mut give_up => return Err(ProposeError::NoLeader),
+                caught_up = Box::pin(self.linearizable(deadline)) => caught_up.map_err(|error| match error {
+                    ReadError::NotMember => ProposeError::NotMember,
+                    ReadError::NoLeader | ReadError::Lagging => ProposeError::NoLeader,
+                })?,
             }
+            level = self.supported_level(&kind, writer)?;
         }
-        let give_up = pin!(give_up);
         (self
             .proposer
             .propose(kind, level, writer, deadline, None, give_up))
         .await
+    }
+
+    /// The level with which a command is proposed. A member that does not support it would stop when applying it.
+    fn supported_level(&self, kind: &Kind, writer: Writer<'_>) -> Result<u32, ProposeError> {
+        let required = level_for(kind, writer);
+        if let Some(node) = self.member_below_level(required) {
+            return Err(ProposeError::OlderMember { node });
+        }
+        let preferred = crate::state::preferred_features(kind, writer.principal, writer.owner);
+        let levels = preferred.iter().map(|feature| feature.level());
+        let supported = levels.filter(|level| self.member_below_level(*level).is_none());
+        Ok(supported.fold(required, u32::max))
+    }
+
+    /// Also counts this node, whose record may not have the level that it reports yet.
+    fn member_below_level(&self, level: u32) -> Option<u64> {
+        self.state.member_below_level(level).or_else(|| {
+            let is_held_back = level > self.state.applied_level() && level > reported_level(self);
+            Some(self.member.get()?.node).filter(|_| is_held_back)
+        })
+    }
+
+    /// Whether the state has this incarnation's `NodeUp`, and so every member that had joined before this node started.
+    fn has_applied_own_start(&self) -> bool {
+        let own = self
+            .member
+            .get()
+            .and_then(|member| self.state.known_node(member.node));
+        own.is_some_and(|record| record.incarnation == self.incarnation)
     }
 
     /// Writes a decision that this node made as `leader`. Gives up if the leader or the term changes.

@@ -210,7 +210,12 @@ fn refuse(access: &Access, uri: &Uri, headers: &HeaderMap, denied: &Denied) -> R
             .hint("retry the request shortly; see the server's log for details");
         return render_problem(uri, problem);
     }
-    let problem = Problem::new(code, "authentication required");
+    let detail = if denied.has_credentials() {
+        "the key or token is not valid: it may be mistyped, expired or revoked, and the server's log has the reason"
+    } else {
+        "authentication required"
+    };
+    let problem = Problem::new(code, detail);
     let hint = match access.issuer() {
         None => {
             "send `Authorization: Bearer KEY` (in the CLI, set MCP_V8_TOKEN); `mcp-v8 key create NAME` creates a key"

@@ -345,7 +345,7 @@ impl Tasks {
         let task: TaskBody = parse(&reply)?;
         let exit = self.print_details(&task)?;
         let note = task.signals_kept.map_or_else(String::new, |count| {
-            format!("; it has not asked for {count} of its signals yet, which stay buffered")
+            format!("; it has not asked for {count} of its signals yet, which stay buffered, so check the name if it keeps waiting")
         });
         let id = &task.task_id;
         eprintln!("mcp-v8: the signal {name:?} was delivered to task {id}{note}");

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use super::{LogChunk, RestoreError};
 use crate::command::Command;
 use crate::log::{LogOptions, LogStore};
-use crate::membership::{Directory, MembershipState};
+use crate::membership::{Directory, DirectoryError, MembershipState};
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
 use crate::proto::{self, BlobRecord, PinImport, PutBlob, RemoveNode};
@@ -69,7 +69,14 @@ impl Restore {
     /// # Errors
     /// Fails if the directory already belongs to a node, is in use, or cannot be written.
     pub fn begin(path: &Path, name: Option<&NodeName>) -> Result<Self, RestoreError> {
-        let mut directory = Directory::open(path, name)?;
+        let mut directory = Directory::open(path, name).map_err(|error| match error {
+            // That error's remedy, the other node's name, would not help a restore.
+            DirectoryError::Swapped { path, .. } => RestoreError::NotEmpty {
+                path,
+                cluster_id: None,
+            },
+            other => other.into(),
+        })?;
         if !is_empty(&directory.marker().standing) {
             return Err(RestoreError::NotEmpty {
                 path: path.to_owned(),

@@ -52,5 +52,5 @@ pub fn gather(file: &Path, json: &str, gathered: &mut FileCollector) -> Result<S
     let metadata = json!({"kernelspec": notebook.metadata.get("kernelspec")});
     let sent = json!({"cells": cells, "metadata": metadata});
     gathered.add(Path::new(SENT_PATH), sent.to_string().into_bytes())?;
-    Ok(format!("%run /workspace/{SENT_PATH}"))
+    Ok(format!("%run --result /workspace/{SENT_PATH}"))
 }

@@ -158,6 +158,8 @@ class CommandLine(HabitTest):
         (self.directory / "helper.py").write_text("N = 1")
         for name, sources, language, status, text in [
             ("a {b}.ipynb", [["import helper\n", "n = helper.N"], "%%capture\nn += 1", "print(n)"], "python", 0, "2\n"),
+            ("last.ipynb", ["'after'", "n = 6", "n * 707", ""], "python", 0, "4242"),
+            ("quiet.ipynb", ["print('shown')", "'after';"], "python", 0, "shown"),
             ("N.IPYNB", ["1", "1 / 0", "print('after')"], "python", 1, "cell 2"),
             ("r.ipynb", ["1"], "R", 1, "only Python"),
         ]:

@@ -112,6 +112,12 @@ impl CallerError for Refusal {
     fn hint(&self) -> Option<&'static str> {
         Some(match self {
             Self::NotFound { .. } => Hint::ListFiles.http(),
+            Self::Kind {
+                errno: "EEXIST", ..
+            } => "use another path, or remove the existing entry; a move can also set `overwrite`",
+            Self::Kind {
+                errno: "EINVAL", ..
+            } => "use another path",
             Self::Kind { .. } => "remove the conflicting file or directory, or use another path",
             Self::Changed { .. } => "read the file again, then retry if the change still applies",
             Self::Full { .. } => "remove unneeded files, for example with `fs.rmSync`",

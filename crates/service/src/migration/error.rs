@@ -73,12 +73,12 @@ pub enum Obstacle {
     Python,
     /// The session would not receive the final heap of its program.
     #[error(
-        "it has an unfinished durable program, whose steps cannot be replayed; use `mcp-v8 admin engines move --carry-values`, which moves it once that has finished"
+        "it has an unfinished durable program, whose steps cannot be replayed; use `mcp-v8 admin engines move ENGINE --carry-values`, which moves it once that has finished"
     )]
     UnfinishedProgram,
     /// The history cannot be replayed.
     #[error(
-        "run {number} cannot be replayed, because {reason}; `mcp-v8 admin engines move --carry-values` copies its values, and `mcp-v8 session cp OLD: NEW:` its files"
+        "run {number} cannot be replayed, because {reason}; `mcp-v8 admin engines move ENGINE --carry-values` copies its values, and `mcp-v8 session cp OLD: NEW:` its files"
     )]
     NotReplayable {
         /// The run's number.

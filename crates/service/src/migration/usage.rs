@@ -105,7 +105,7 @@ impl UsageScanner<'_> {
         } else if has_program {
             Obstacle::UnfinishedProgram.to_string()
         } else if session.migration_obstacle.is_empty() {
-            "it has not been migrated; run `mcp-v8 admin engines move --carry-values` once all nodes are upgraded"
+            "it has not been migrated; run `mcp-v8 admin engines move ENGINE --carry-values` once all nodes are upgraded"
                 .to_owned()
         } else {
             session.migration_obstacle

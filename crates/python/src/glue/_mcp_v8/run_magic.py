@@ -16,12 +16,13 @@ from .magic_calls import Invocation, UsageError
 _MODULE_NAMES = ("__name__", "__file__", "__doc__", "__spec__", "__loader__", "__package__", "__cached__", "__builtins__")
 
 
-def run_file(call: Invocation) -> None:
+def run_file(call: Invocation) -> object:
+    """Returns None, as in IPython. With `--result`, which `mcp-v8 exec` passes, it returns the value of a notebook's last cell."""
     # Unlike for other magics, `#` starts no comment.
     words = shlex.split(call.expanded())
     # The options end with the module's name.
     end = words.index("-m") + 2 if "-m" in words else len(words)
-    options, operands = call.parse("ineGm:", operands_max=None, words=words[:end])
+    options, operands = call.parse("ineGm:", "result", operands_max=None, words=words[:end])
     operands += words[end:]
     if "-G" not in options:
         operands = [path for word in map(os.path.expanduser, operands) for path in sorted(glob.glob(word)) or [word]]
@@ -32,19 +33,20 @@ def run_file(call: Invocation) -> None:
         if "-m" in options:
             sys.argv = ["-m", *operands]
             _export(runpy.run_module(options["-m"], call.frame.f_globals if "-i" in options else None, "__main__", alter_sys=True), call)
-            return
+            return None
         path = operands[0] if os.path.isfile(operands[0]) or not os.path.isfile(f"{operands[0]}.py") else f"{operands[0]}.py"
         sys.path.insert(0, os.path.dirname(os.path.abspath(path)))
         if path.lower().endswith((".ipynb", ".ipy")):
-            _run_cells(path, call)
-        else:
-            sys.argv = [path, *operands[1:]]
-            _run_script(path, call, is_shared="-i" in options, name=Path(path).stem if "-n" in options else "__main__")
+            value = _run_cells(path, call)
+            return value if "--result" in options else None
+        sys.argv = [path, *operands[1:]]
+        _run_script(path, call, is_shared="-i" in options, name=Path(path).stem if "-n" in options else "__main__")
     except SystemExit as request:
         if request.code and "-e" not in options:
             raise
     finally:
         sys.argv, sys.path[:] = saved
+    return None
 
 
 def _export(defined: dict[str, object], call: Invocation) -> None:
@@ -71,13 +73,16 @@ def _run_script(path: str, call: Invocation, *, is_shared: bool, name: str) -> N
             _export(vars(module), call)
 
 
-def _run_cells(path: str, call: Invocation) -> None:
+def _run_cells(path: str, call: Invocation) -> object:
     text = Path(path).read_text(encoding="utf-8-sig")
+    value = None
     for number, source in enumerate(_code_cells(path, text) if path.lower().endswith(".ipynb") else [text], 1):
         name = f"<{path}, cell {number}>"
         lines = StringIO(source if source.endswith("\n") else f"{source}\n", newline=None).readlines()
         linecache.cache[name] = (len(source), None, lines, name)
-        call.compile_lines(lines, name)()
+        if source.strip():
+            value = call.compile_lines(lines, name)()
+    return value
 
 
 def _code_cells(path: str, text: str) -> list[str]:

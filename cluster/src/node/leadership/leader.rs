@@ -110,3 +110,32 @@ impl LeaderWatch {
         self.changes.changed().await.expect("`self` has a sender");
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use openraft::type_config::TypeConfigExt as _;
+
+    use super::*;
+    use crate::types::Vote;
+
+    #[test]
+    fn a_node_that_has_stepped_down_is_not_its_own_leader() {
+        let known = |state, leader| {
+            let (_sender, metrics) = TypeConfig::watch_channel(RaftServerMetrics {
+                id: 1,
+                vote: Vote::new_committed(5, leader),
+                state,
+                current_leader: Some(leader),
+                last_leader_contact: None,
+                membership_config: Arc::default(),
+                committed_membership_config: Arc::default(),
+            });
+            LeaderWatch::new(metrics).known().map(|leader| leader.node)
+        };
+        assert_eq!(known(ServerState::Leader, 1), Some(1));
+        assert_eq!(known(ServerState::Learner, 2), Some(2));
+        assert_eq!(known(ServerState::Learner, 1), None);
+    }
+}

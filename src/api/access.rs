@@ -210,11 +210,8 @@ fn refuse(access: &Access, uri: &Uri, headers: &HeaderMap, denied: &Denied) -> R
             .hint("retry the request shortly; see the server's log for details");
         return render_problem(uri, problem);
     }
-    let detail = if denied.has_credentials() {
-        "the key or token is not valid: it may be mistyped, expired or revoked, and the server's log has the reason"
-    } else {
-        "authentication required"
-    };
+    let detail =
+        "authentication required: the key or token is missing, mistyped, expired or revoked";
     let problem = Problem::new(code, detail);
     let hint = match access.issuer() {
         None => {

@@ -307,8 +307,10 @@ impl StateReader {
             return None;
         }
         let nodes = self.0.nodes.borrow();
-        let mut reported = nodes.values().filter(|node| node.incarnation > 0);
-        reported.find(|node| node.level < level).map(|node| node.id)
+        let below = (nodes.values()).filter(|node| node.incarnation > 0 && node.level < level);
+        // A node of this version reports a lower level only in place of an older one (`membership/founding_level.rs`).
+        let culprit = below.min_by_key(|node| node.version.starts_with(env!("CARGO_PKG_VERSION")));
+        culprit.map(|node| node.id)
     }
 
     /// The highest level of any command that was applied.

@@ -85,18 +85,15 @@ async fn fork_of_the_parent_ends_a_waiting_run() {
     let fork = async {
         let idle = tokio::time::timeout(Duration::from_secs(40), host.0.notified());
         idle.await.expect("the run should become idle");
-        parent
-            .line
-            .get()
-            .fork_parkable(&PageSet::new())
-            .expect("order a fork")
+        // Send no descriptors. If the fork were killed before it took them, the next run's fork would get them.
+        parent.line.get().order().expect("order a fork");
     };
-    let (attempt, rogue) = tokio::join!(
+    let (attempt, ()) = tokio::join!(
         session.run(request(LONG_WAIT), &host, CancellationToken::new()),
         fork
     );
     assert_ended_for_forking(&attempt.expect("a worker is available").abort().outcome);
-    drop((parent, rogue));
+    drop(parent);
     assert_eq!(run_and_commit(&mut session, "1").await.0, "1");
     session.close().await;
     workers.shutdown().await;

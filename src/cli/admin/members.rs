@@ -295,11 +295,13 @@ pub async fn remove(
     drained: bool,
     force: bool,
 ) -> Result<Exit, AdminError> {
+    // The removed node may be the only endpoint, so the members are read first.
+    let status = connection.overview().await?;
     if drained {
         set_draining(connection, name, true).await?;
         wait_idle(connection, name).await?;
     }
-    if drained || force || !is_in_service(connection, name).await? {
+    if drained || force || !is_in_service(connection, &status, name).await {
         leave(
             connection,
             change_request(name, MemberChange::Remove, force),
@@ -308,18 +310,32 @@ pub async fn remove(
     } else {
         drain_and_leave(connection, name).await?;
     }
+    if let Some(learner) = replacement_for(&status, name) {
+        eprintln!(
+            "mcp-v8: warning: without {name}, the cluster tolerates fewer failures; to let the learner {learner} \
+             replace it, run `mcp-v8 admin members promote {learner}`"
+        );
+    }
     report_change(form, name, "removed")
 }
 
+/// The name of a learner that could take over the member's vote, if losing that vote lowers the fault tolerance.
+fn replacement_for<'a>(status: &'a NodeStatusReply, name: &str) -> Option<&'a str> {
+    let voters = status.members.iter().filter(|member| member.voter).count();
+    member(status, name).filter(|leaving| leaving.voter && voters % 2 == 1)?;
+    let mut members = status.members.iter();
+    let learner = members.find(|member| member.alive && !member.voter && !member.compute)?;
+    Some(&learner.name)
+}
+
 /// Whether a member responds and takes work, and another voter could take that work over.
-async fn is_in_service(connection: &Connection, name: &str) -> Result<bool, AdminError> {
-    let status = connection.overview().await?;
-    let Some(leaving) = member(&status, name).filter(|member| member.alive && !member.draining)
+async fn is_in_service(connection: &Connection, status: &NodeStatusReply, name: &str) -> bool {
+    let Some(leaving) = member(status, name).filter(|member| member.alive && !member.draining)
     else {
-        return Ok(false);
+        return false;
     };
-    Ok(connection.first_status_of(name).await.is_some()
-        && successor(connection, &status, leaving.node).await.is_some())
+    connection.first_status_of(name).await.is_some()
+        && successor(connection, status, leaving.node).await.is_some()
 }
 
 /// Removes a member after its accepted runs. If that fails, the member goes back into service.

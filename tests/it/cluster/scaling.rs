@@ -96,6 +96,26 @@ async fn compute_node_needs_no_operator() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn removing_a_voter_names_the_learner_that_can_replace_it() {
+    let mut fleet = Fleet::three_nodes_unstarted();
+    fleet.environment.push(("MCP_V8_VOTERS", "3".to_owned()));
+    let extra = fleet.add("n4", &[]);
+    fleet.members[extra].flags = fleet.members[0].flags.clone();
+    fleet.start_all().await;
+    wait_for_members(&fleet, 3, 1).await;
+
+    let removal = fleet.admin(&["members", "remove", "n3"]).await;
+    assert_eq!(removal.code, Some(0), "{}", removal.err);
+    assert!(removal.err.contains("promote n4"), "{}", removal.err);
+    fleet.wait_for_exit(2).await;
+    fleet.admin_ok(&["members", "promote", "n4"]).await;
+    wait_until("three voters", async || {
+        fleet.status().await["failures_tolerated"] == 1
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_configuration_forms_repairs_and_moves_a_cluster() {
     let mut fleet = Fleet::three_nodes_unstarted();
     fleet.environment.push(("MCP_V8_VOTERS", "3".to_owned()));

@@ -37,8 +37,8 @@ catalog! {
         "restore its original directory, or replace it while the others have a quorum: --voters does that \
          automatically, as does `mcp-v8 admin members replace NODE`";
     TOO_FEW_VOTERS: "too_few_voters", "the cluster has fewer voters than --voters",
-        "start the missing nodes; if one stays a learner, check its log and the leader's, or run `mcp-v8 admin \
-         members promote`";
+        "start the missing nodes, or run `mcp-v8 admin members promote` for a learner, because --peers reserves the \
+         votes of the nodes that it lists; if a listed node stays a learner, check its log and the leader's";
     MEMBERSHIP_CHANGE: "membership_change", "a membership change is in progress",
         "wait for it, and keep the old and the new voters running";
     NOT_MEMBER: "not_member", "a node has not joined the cluster, or has failed",

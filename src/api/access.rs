@@ -214,6 +214,9 @@ fn refuse(access: &Access, uri: &Uri, headers: &HeaderMap, denied: &Denied) -> R
         "authentication required: the key or token is missing, mistyped, expired or revoked";
     let problem = Problem::new(code, detail);
     let hint = match access.issuer() {
+        _ if dify::is_under_prefix(uri.path()) => {
+            "send `X-Api-Key: KEY` (in Dify, set CODE_EXECUTION_API_KEY); `mcp-v8 key create NAME` creates a key"
+        }
         None => {
             "send `Authorization: Bearer KEY` (in the CLI, set MCP_V8_TOKEN); `mcp-v8 key create NAME` creates a key"
         }

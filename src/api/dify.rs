@@ -29,9 +29,14 @@ pub fn router() -> Router<Services> {
         .route("/dify/{*rest}", any(unsupported))
 }
 
+/// Whether this path accepts a key in `X-Api-Key`.
+pub fn is_under_prefix(path: &str) -> bool {
+    path.starts_with(PREFIX)
+}
+
 /// Presents the key in `X-Api-Key` as a bearer credential, for these routes only.
 pub fn adopt_key(request: &mut Request) {
-    if request.uri().path().starts_with(PREFIX)
+    if is_under_prefix(request.uri().path())
         && let Some(key) = request.headers_mut().remove(KEY_HEADER)
         && let Ok(mut bearer) = HeaderValue::from_bytes(&[b"Bearer ", key.as_bytes()].concat())
     {

@@ -71,8 +71,9 @@ impl BackupReport {
     }
 
     fn text(&self) -> String {
+        let verdict = if self.partial { "partial" } else { "verified" };
         format!(
-            "{}: cluster {} up to index {}, state {}, {} blobs with {} bytes",
+            "{}: cluster {} up to index {}, state {}, {} blobs with {} bytes; {verdict}",
             self.file, self.cluster_id, self.index, self.state_hash, self.blobs, self.blob_bytes,
         )
     }

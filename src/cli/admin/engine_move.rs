@@ -56,7 +56,7 @@ impl Moving {
         let total = self.initial_sessions.max(remaining);
         let left = total - remaining;
         match remaining {
-            0 => format!("all {total} sessions have left"),
+            0 => format!("all sessions have left ({total} in total)"),
             _ => format!(
                 "{left} of {total} sessions have left; the others {}",
                 self.method()
@@ -87,8 +87,8 @@ pub async fn set_policy(
     };
     print(form, &change, |change| {
         let subject = format!(
-            "the {} sessions of engine {:.16}",
-            change.sessions, change.id
+            "the sessions of engine {:.16} ({} in total)",
+            change.id, change.sessions
         );
         match &change.moving {
             Some(moving) => format!(

@@ -61,7 +61,8 @@ def test_only_this_route_accepts_the_key_header(node, api, dify):
     for path in "/dify/v1/sandbox/dependencies", "/dify/../api/sessions", "/dify/api/sessions":
         assert dify.send("GET", path).problem == (404, -404), path
     for headers in (), (("X-Api-Key", "dify-sandbox"),), (("X-Api-Key", ""),):
-        assert send(Client(node.port, headers), "1").status == 401
+        refused = send(Client(node.port, headers), "1")
+        assert (refused.status, "X-Api-Key" in refused.json["hint"]) == (401, True)
     viewer = Client(node.port, (("X-Api-Key", node.create_key("viewer", "--role=viewer")),))
     assert send(viewer, "1").status == 403
     assert step(api, "1")["exit_code"] == 0

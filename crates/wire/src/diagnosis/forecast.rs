@@ -38,12 +38,12 @@ impl From<&DiskForecast> for DiskForecastBody {
     fn from(forecast: &DiskForecast) -> Self {
         let mut summary = match forecast.full_in_secs {
             Some(secs @ ..YEAR_SECS) if forecast.inodes_low_in_secs == Some(secs) => format!(
-                "full in {} at {} inodes per hour",
+                "full in {} at {} inodes per hour, counting all programs",
                 rough_duration(secs),
                 forecast.inodes_per_hour()
             ),
             Some(secs @ ..YEAR_SECS) => format!(
-                "full in {} at {} MiB per hour",
+                "full in {} at {} MiB per hour, counting all programs",
                 rough_duration(secs),
                 forecast.bytes_per_hour >> 20
             ),

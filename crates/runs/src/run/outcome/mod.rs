@@ -238,7 +238,7 @@ fn timed_out(report: &TimeoutReport, limits: &Limits, config: &RunConfig) -> Sto
         ("", Some(_)) if limits.is_python && report.line == 0 => (String::new(), ""),
         ("", Some(_)) if limits.is_python => (
             format!(" while running line {}", report.line),
-            "check for an endless loop there, or ",
+            "check for an endless loop there, retry if it imports a large package for the first time, or ",
         ),
         ("", Some(frame)) => (
             format!(" while running code {frame}"),

@@ -64,6 +64,31 @@ async fn a_crash_repeats_only_safe_calls() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_timeline_shows_no_call_before_its_approval() {
+    let shop = Shop::start("[tools]\napprove = ['shop.delete_*']", "").await;
+    let code = "await tools.shop.delete_item({ item_id: '1' })";
+    let task = shop.post("/api/tasks", json!({"code": code})).await;
+    let id = task["task_id"].as_str().expect("an id");
+    let path = format!("/api/tasks/{id}/timeline");
+    let mut summaries = Vec::new();
+    wait_until("the approval", async || {
+        let (_, page) = get(&shop.node.url(""), &path).await;
+        let events = page["events"].as_array().expect("events");
+        summaries = Vec::from_iter(events.iter().map(|event| event["summary"].clone()));
+        summaries.contains(&json!("Waiting for approval"))
+    })
+    .await;
+    assert_eq!(
+        summaries,
+        [
+            "argument check for shop.delete_item, done",
+            "Waiting for approval",
+            "tool shop.delete_item, not sent yet"
+        ]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_resumed_task_keeps_the_server_of_its_session() {
     let server = concat!(
         env!("CARGO_MANIFEST_DIR"),

@@ -173,6 +173,7 @@ fn target_of(call: &OpenCall) -> String {
         method: Option<String>,
         url: Option<String>,
         name: Option<String>,
+        action: Option<String>,
         connect: Option<Address>,
     }
     #[derive(Deserialize)]
@@ -190,6 +191,10 @@ fn target_of(call: &OpenCall) -> String {
         return format!("{method} {}://{address}", url.scheme());
     }
     match target.name {
+        // Under the tool's own name, this would look like a call that was made before its approval.
+        Some(name) if target.action.as_deref() == Some("check") => {
+            format!("argument check for {name}")
+        }
         Some(name) => format!("tool {name}"),
         None if call.operation == Operation::Tool as i32 => "tool search".to_owned(),
         None => call.what.clone(),

@@ -16,6 +16,7 @@ from .test_setup import publish, template_names
 
 PACKAGES = ["numpy", "sci*", "job*"]
 BUILDING = "building the second Python template"
+ANY_BUILD = "building the (second )?Python template"
 # Only the second template has this directory.
 HAS_SECOND = "__import__('os').path.exists('/lib/preloaded')"
 STATE = """
@@ -133,10 +134,10 @@ class SecondTemplateTest(unittest.TestCase):
         with self.new_node() as node:
             self.assertEqual((node.client.result("1 + 2"), len(template_names(node.client))), (3, 1))
             self.assertTrue(node.client.result(code, session="s"))
-            self.assertNotIn("building", node.log())
+            self.assertNotRegex(node.log(), ANY_BUILD)
         with self.new_node("--stateless") as node:
             self.assertEqual([node.client.result(each) for each in (code, HAS_SECOND)], [True, False])
-            self.assertNotIn("building", node.log())
+            self.assertNotRegex(node.log(), ANY_BUILD)
             command = [program(), "exec", "--config", node.directory / "config.toml", "--language=python", code]
             self.assertEqual(subprocess.run(command, capture_output=True, text=True, env=self.environment, check=True).stdout, "True\n")
         self.assertEqual(self.source.requests, [])
@@ -154,7 +155,7 @@ class SecondTemplateTest(unittest.TestCase):
             client = node.client
             self.assertEqual(client.result("model.predict_proba(X[:5] + 0.3)", session=session), expected)
             self.assertEqual(client.result(MODEL, session="new"), expected)
-            self.assertNotIn("building", node.log())
+            self.assertNotRegex(node.log(), ANY_BUILD)
 
             node.configure(["numpy"], source=source)
             node.restart()

@@ -202,6 +202,9 @@ class Figures(NotebookTest):
             "collections.namedtuple('Page', 'text shot')('caption', png)",
             "dataclasses.make_dataclass('Page', ['shot'])(png)",
             "{'caption': 'text', 'image': image}",
+            # A tool's image is a subclass of bytes.
+            "['caption', type('Shot', (bytes,), {})(png)]",
+            "{'page': ['caption', type('Shot', (bytearray,), {})(png)]}",
             "cycle = [png] * 20; cycle.append(cycle); cycle",
         ]:
             with self.subTest(value):

@@ -235,7 +235,7 @@ def _nested_images(result: object) -> list[object]:
             if kind in _SCALAR_TYPES or id(value) in seen_ids:
                 continue
             seen_ids.add(id(value))
-            if issubclass(kind, image_types) or (kind in (bytes, bytearray) and is_whole_image(value)):
+            if issubclass(kind, image_types) or (issubclass(kind, bytes | bytearray) and is_whole_image(value)):
                 images.append(value)
             else:
                 containers.append(value)

@@ -205,7 +205,10 @@ class ProjectTests(ProjectCase):
         self.assertEqual(self.client.bash(f"cd server/node_modules; {TREE_HASH}", "vite-2")["output"], before_move)
         self.client.bash("true", "vite")
         hint = self.client.error("npx vite", language="bash", session="vite", timeout_ms=15_000)["hint"]
-        self.assertIn("<p>Shop</p>", self.client.bash(re.search("`(.*?)`", hint)[1].replace("SERVER", "npx vite"), "vite")["output"])
+        port, command = re.search(r"port (\d+).*?`(.*?)`.*keep_processes", hint).groups()
+        self.client.bash(command.replace("SERVER", "npx vite"), "vite", keep_processes=True)
+        request = f"curl -s --retry 30 --retry-connrefused --retry-delay 1 http://localhost:{port}/"
+        self.assertIn("<p>Shop</p>", self.client.bash(request, "vite")["output"])
 
     def test_copy_keeps_pnpms_links(self):
         self.client.bash(add_and_test("pnpm-nested")[0], "copied", files=project_files("pnpm-nested"))

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Compares the CPU time, lasting bytes, warm memory and restores of two builds, which get the same runs in turn.
+"""Measures the CPU time and lasting bytes of a run, the memory of a warm session, and a restore.
 
-See bench/README.md.
+With --baseline, both builds get the same runs in turn, and the table shows their ratios. See bench/README.md.
 """
 
 import argparse
@@ -38,7 +38,7 @@ WAIT_SECS = 5
 # A burst would overflow the queue.
 ARRIVAL_SECS = 0.01
 
-# The measured build's node, then the baseline's.
+# The measured build's node, then the baseline's if there is one.
 Nodes = list[Node]
 # One value for each node.
 Values = list[float]
@@ -100,6 +100,7 @@ def start(options: argparse.Namespace, config: str = "", *flags: str) -> Iterato
         nodes = [
             stack.enter_context(Node(program, *flags, name=name, directory=work / name, environment=ERRORS_ONLY))
             for name, program in (("current", options.program), ("baseline", options.baseline))
+            if program
         ]
         for node in nodes:
             store_engine(node.address)
@@ -107,16 +108,16 @@ def start(options: argparse.Namespace, config: str = "", *flags: str) -> Iterato
 
 
 class AlternatingClient:
-    """Sends each run to both nodes, which take turns to go first."""
+    """Sends each run to all nodes, which take turns to go first."""
 
     def __init__(self, nodes: Nodes) -> None:
         self._clients = [Client(node.address) for node in nodes]
 
     def run(self, **request: Json) -> None:
         self._clients.reverse()
-        first, second = (client.run(**request).get("result") for client in self._clients)
-        if first != second:
-            sys.exit(f"the builds returned {first!r} and {second!r} for {request['code']}")
+        results = [client.run(**request).get("result") for client in self._clients]
+        if results[0] != results[-1]:
+            sys.exit(f"the builds returned {results[0]!r} and {results[-1]!r} for {request['code']}")
 
 
 def run_sessions(nodes: Nodes, workload: Workload, sessions: list[str]) -> None:
@@ -134,7 +135,7 @@ def wait_packed(packed: Meter, runs: int, pack_after_secs: int) -> None:
     deadline = time.monotonic() + pack_after_secs + PACK_GRACE_SECS
     while min(counts := packed.growth()) < runs:
         if time.monotonic() > deadline:
-            print(f"Of {runs} runs, the build packed {counts[0]:.0f} and the baseline {counts[1]:.0f}.", file=sys.stderr)
+            print(f"Of {runs} runs, each build packed: {', '.join(f'{count:.0f}' for count in counts)}.", file=sys.stderr)
             return
         time.sleep(1)
 
@@ -148,7 +149,7 @@ def cpu_per_run(nodes: Nodes, requests: list[Json]) -> Values:
 
 
 def compare(name: str, unit: str, goal: str, rounds: list[Values]) -> Comparison:
-    return Comparison(name, unit, [values[0] for values in rounds], [values[1] for values in rounds], goal)
+    return Comparison(name, unit, [values[0] for values in rounds], [value for values in rounds for value in values[1:]], goal)
 
 
 def warm_up(nodes: Nodes, workload: Workload) -> None:
@@ -233,8 +234,8 @@ def waiting_costs(options: argparse.Namespace) -> Iterator[Comparison]:
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="bench/costs", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", help="the mcp-v8 binary")
-    parser.add_argument("baseline", help="the binary to compare it with, of release 0.5.0 or later")
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"any of {', '.join(PARTS)} (default: all)")
+    parser.add_argument("--baseline", help="a binary to compare it with, of release 0.5.0 or later")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--sessions", type=int, help="the sessions of a round (default: depends on the part)")
     parser.add_argument("--runs", type=int, help="the runs of a session (default: depends on the part)")

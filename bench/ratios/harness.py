@@ -33,6 +33,7 @@ class Comparison:
     name: str
     unit: str
     measured: Samples
+    # Empty if the reference is the baseline binary, and none was given.
     reference: Samples
     goal: str = ""
     # The same ratios for the baseline binary.

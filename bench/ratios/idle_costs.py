@@ -101,6 +101,7 @@ def idle_cpu_ms(node: Node) -> float:
 def warm_sessions(harness: Harness) -> Iterator[Comparison]:
     commits: dict[str, Pair] = {}
     idle: dict[str, Pair] = {}
+    session_mib: dict[str, Samples] = {"baseline": []}
 
     def measure(build: str) -> None:
         flags = WARM_FLAGS if build == "baseline" else ()
@@ -109,11 +110,14 @@ def warm_sessions(harness: Harness) -> Iterator[Comparison]:
             time.sleep(3 * IDLE_SECS)
             idle[build] = alternate(harness, lambda: idle_cpu_ms(full), lambda: IDLE_SECS * 1000 / 100)
             assert len(footprint.processes(full.process.pid)) > WARM_SESSIONS, "this machine has too little memory for the sessions"
+            added_mib = footprint.total_memory_mib(full.process.pid) - footprint.total_memory_mib(empty.process.pid)
+            session_mib[build] = [added_mib / WARM_SESSIONS]
 
     for build in harness.programs:
         measure(build)
     yield compare(f"The node's CPU for a commit with {WARM_SESSIONS:,} warm sessions ÷ none", "≤ 1.3", commits)
     yield compare(f"CPU of an idle node with {WARM_SESSIONS:,} warm sessions ÷ 1% of a core", "≤ 1", idle)
+    yield Comparison("Memory of a small warm session", "MiB", session_mib["current"], session_mib["baseline"])
 
 
 def sessions_in_turn(harness: Harness) -> Iterator[Comparison]:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures where a user waits for Python, beside an older build and a native Jupyter kernel."""
+"""Measures where a user waits for Python, beside a native Jupyter kernel and, with --baseline, an older build."""
 
 import argparse
 import contextlib
@@ -25,7 +25,7 @@ import footprint
 from harness import Client, Json, Samples, ratios
 from python_runs import print_table
 from python_systems import System, on_node
-from report import number
+from report import with_range
 
 from tests.harness.index_fixture import index_fixture
 from tests.harness.python_runtime import RuntimeServer
@@ -68,10 +68,6 @@ class Row:
         relative = (ratios(self.samples(PROGRAM), self.samples(system)) for system in (BASELINE, KERNEL))
         absolute = map(self.samples, (PROGRAM, BASELINE, KERNEL))
         return f"{self.name}, {self.unit}", self.goal, *map(with_range, (*relative, *absolute))
-
-
-def with_range(samples: Samples) -> str:
-    return f"{number(statistics.median(samples))} ({number(min(samples))} to {number(max(samples))})" if samples else ""
 
 
 def cpu_ms(node: Node) -> float:
@@ -325,16 +321,17 @@ PARTS: dict[str, Callable[[Benchmark], list[Row]]] = {
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", help="the mcp-v8 binary")
-    parser.add_argument("baseline", help="an older binary; the goals refer to 0.6.0")
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"the rows to measure: {', '.join(PARTS)} (default: all)")
+    parser.add_argument("--baseline", help="an older binary; the goals refer to 0.6.0")
     parser.add_argument("--rounds", type=int, default=3)
-    arguments = parser.parse_args()
+    arguments = parser.parse_intermixed_args()
     if unknown := set(arguments.parts) - PARTS.keys():
         parser.error(f"unknown part {min(unknown)}; choose among {', '.join(PARTS)}")
     if arguments.rounds < 1:
         parser.error("--rounds must be at least 1")
     rows = []
-    with Benchmark({PROGRAM: arguments.program, BASELINE: arguments.baseline}, arguments.rounds) as benchmark:
+    programs = {PROGRAM: arguments.program} | ({BASELINE: arguments.baseline} if arguments.baseline else {})
+    with Benchmark(programs, arguments.rounds) as benchmark:
         for name, part in PARTS.items():
             if name in arguments.parts or not arguments.parts:
                 for row in part(benchmark):

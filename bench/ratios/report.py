@@ -3,7 +3,7 @@
 import html
 import statistics
 
-from harness import Comparison
+from harness import Comparison, Samples
 
 TABLE_HEAD = "| Ratio | Goal | Median (range) | Baseline | Measured values |\n|---|---:|---:|---:|---|"
 WIDTH_PX, MARGIN_PX, ROW_PX, BAR_PX_MAX = 640, 20, 52, 540
@@ -13,11 +13,16 @@ def number(value: float) -> str:
     return f"{value:,.0f}" if value >= 100 else f"{value:.1f}" if value >= 10 else f"{value:.2f}"
 
 
+def with_range(samples: Samples) -> str:
+    return f"{number(statistics.median(samples))} ({number(min(samples))} to {number(max(samples))})" if samples else ""
+
+
 def table_row(row: Comparison) -> str:
-    spread = f"{number(row.ratio)} ({number(min(row.ratios))} to {number(max(row.ratios))})"
+    if not row.reference:
+        return f"| {row.name} | | | | {with_range(row.measured)} {row.unit} |"
     baseline = number(statistics.median(row.baseline)) if row.baseline else ""
     values = f"{number(statistics.median(row.measured))} and {number(statistics.median(row.reference))} {row.unit}"
-    return f"| {row.name} | {row.goal} | {spread} | {baseline} | {values} |"
+    return f"| {row.name} | {row.goal} | {with_range(row.ratios)} | {baseline} | {values} |"
 
 
 def chart(rows: list[Comparison]) -> str:

@@ -58,21 +58,21 @@ def launch_times(work: Path, program: str) -> dict[str, float]:
         }
 
 
+def against_baseline(harness: Harness) -> str:
+    return " ÷ baseline" if "baseline" in harness.programs else ""
+
+
 def launch(harness: Harness) -> Iterator[Comparison]:
-    if "baseline" not in harness.programs:
-        return
     measure = partial(launch_times, harness.work)
     # The first round only reads the binaries into the page cache.
     rounds = [{build: measure(program) for build, program in harness.programs.items()} for _ in range(harness.rounds + 1)][1:]
     for name in rounds[0]["current"]:
-        current, baseline = ([times[build][name] for times in rounds] for build in ("current", "baseline"))
-        yield Comparison(f"Launch to first result of {name} ÷ baseline", "ms", current, baseline, "≤ 0.5")
+        current, baseline = ([times[build][name] for times in rounds if build in times] for build in ("current", "baseline"))
+        yield Comparison(f"Launch to first result of {name}{against_baseline(harness)}", "ms", current, baseline, "≤ 0.5")
 
 
 def idle_memory(harness: Harness) -> Iterator[Comparison]:
     """Takes one sample. Another process of the same binary would share its pages, and lower the PSS."""
-    if "baseline" not in harness.programs:
-        return
     with contextlib.ExitStack() as stack:
         pids = {}
         for build, program in harness.programs.items():
@@ -85,7 +85,8 @@ def idle_memory(harness: Harness) -> Iterator[Comparison]:
             client.call(f"/api/tasks/{task}?wait=50")
         time.sleep(IDLE_SECS)
         for name, measure, goal in (("PSS", footprint.pss_mib, "≤ 0.6"), ("Unreclaimable memory", footprint.unreclaimable_mib, "")):
-            yield Comparison(f"{name} of an idle node ÷ baseline", "MiB", [measure(pids["current"])], [measure(pids["baseline"])], goal)
+            current, *baseline = map(measure, pids.values())
+            yield Comparison(f"{name} of an idle node{against_baseline(harness)}", "MiB", [current], baseline, goal)
 
 
 def reused_heap(harness: Harness) -> Iterator[Comparison]:

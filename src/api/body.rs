@@ -3,11 +3,10 @@
 use axum::http::{HeaderMap, Uri, header};
 use common::config::RunOptions;
 use common::error_code::ErrorCode;
-use common::util::text;
+use common::util::{reserved_key, text};
 use common::with_run_options;
 use runs::workspace::FilePath;
 use serde::{Deserialize, Deserializer};
-use serde_json::value::RawValue;
 use utoipa::IntoParams;
 use wire::{ExecutionRequestBody, LanguageName};
 
@@ -163,7 +162,7 @@ fn source(
     })?;
     let input = match options.input {
         None => None,
-        Some(text) => Some(RawValue::from_string(text).map_err(|error| {
+        Some(text) => Some(reserved_key::new_raw_value(text).map_err(|error| {
             Problem::invalid("input", format!("`input` is not valid JSON: {error}"))
         })?),
     };

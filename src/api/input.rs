@@ -11,7 +11,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use common::error_code::ErrorCode;
 use common::util::lenient::Lenient;
-use common::util::{json_text, text};
+use common::util::{json_text, reserved_key, text};
 use percent_encoding::percent_decode_str;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use service::Services;
@@ -74,6 +74,7 @@ pub fn value(body: &[u8]) -> Result<serde_json::Value, Problem> {
     if text.trim_ascii().is_empty() {
         return Ok(serde_json::Value::Null);
     }
+    refuse_reserved_key(&text)?;
     check_names(&text, JsonKind::Value).map_err(name_problem)?;
     // Skipping a value checks only its syntax, so it succeeds for valid JSON that exceeds a limit of the parser.
     json_text::parse(&text).map_err(|error| match serde_json::from_str::<IgnoredAny>(&text) {
@@ -101,6 +102,7 @@ pub fn json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
             "the body is empty; it must be a JSON object",
         ));
     }
+    refuse_reserved_key(&text)?;
     // A field of raw JSON can hold a lone surrogate, so replace them only if another field has one.
     object(&text).or_else(|problem| match json_text::replace_lone_surrogates(&text) {
         Cow::Owned(replaced) => {
@@ -109,6 +111,11 @@ pub fn json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
         }
         Cow::Borrowed(_) => Err(problem),
     })
+}
+
+fn refuse_reserved_key(text: &str) -> Result<(), Problem> {
+    reserved_key::check(text)
+        .map_err(|error| Problem::new(ErrorCode::InvalidRequest, error.to_string()))
 }
 
 fn name_problem(error: MalformedName) -> Problem {

@@ -5,8 +5,8 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use common::util::text;
 use common::util::text::NotText;
+use common::util::{reserved_key, text};
 use serde_json::value::RawValue;
 
 use super::args::LanguageArg;
@@ -102,8 +102,11 @@ pub fn json(what: &'static str, argument: Option<String>) -> Result<Option<Arc<R
         Some(file) => (format!("{what} {argument}"), read(file)?),
         None => (what.to_owned(), argument),
     };
-    let value =
-        RawValue::from_string(json).map_err(|source| Error::NotJson { what, hint, source })?;
+    let value = reserved_key::new_raw_value(json).map_err(|source| Error::NotJson {
+        what,
+        hint,
+        source,
+    })?;
     Ok(Some(Arc::from(value)))
 }
 

@@ -19,6 +19,7 @@ mod http_bad_input;
 mod http_follow;
 mod images;
 mod isolation;
+mod json_reserved_key;
 mod json_values;
 mod kernel_requirements;
 mod language;

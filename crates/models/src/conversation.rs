@@ -9,6 +9,7 @@
 use std::ops::AddAssign;
 use std::sync::Arc;
 
+use common::util::reserved_key;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
@@ -217,7 +218,7 @@ pub struct RawJson(Box<RawValue>);
 
 impl RawJson {
     pub(crate) fn new(value: &Value) -> Self {
-        Self(serde_json::value::to_raw_value(value).expect("a JSON value is serializable"))
+        Self(reserved_key::stored_raw_value(value.to_string()).expect("a value prints as JSON"))
     }
 
     pub(crate) fn as_raw(&self) -> &RawValue {
@@ -244,7 +245,7 @@ impl Serialize for RawJson {
 
 impl<'de> Deserialize<'de> for RawJson {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        RawValue::from_string(String::deserialize(deserializer)?)
+        reserved_key::stored_raw_value(String::deserialize(deserializer)?)
             .map(Self)
             .map_err(serde::de::Error::custom)
     }

@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use common::util::hex;
-use common::util::shorten;
+use common::util::{hex, reserved_key, shorten};
 use serde::de::DeserializeOwned;
 
 /// Maximum length of a key or a cause. A decoder's message may quote a value of any size.
@@ -85,7 +84,7 @@ impl RecordKey<'_> {
         field: &'static str,
         bytes: &[u8],
     ) -> Result<T, RecordError> {
-        serde_json::from_slice(bytes).map_err(|cause| self.invalid(field, cause))
+        reserved_key::parse_stored(bytes).map_err(|cause| self.invalid(field, cause))
     }
 }
 

@@ -10,7 +10,7 @@ use cluster::state::{
 use common::caller::{Owner, Principal, Role};
 use common::config::ClientAccess;
 use common::util::code_summary::summary;
-use common::util::raw_json;
+use common::util::{raw_json, reserved_key};
 use runs::client_tools::ClientTools;
 use runs::run::program::ProgramStart;
 use runs::run::{Allowlists, ExecutionId, ExecutionRequest, Language, RunOptions, ScriptOptions};
@@ -197,7 +197,7 @@ pub(super) fn request(
         None => {
             let input = String::from_utf8(record.input.clone())
                 .map_err(|cause| RecordKey::Task(&record.id).invalid("input", cause))?;
-            let input = RawValue::from_string(input)
+            let input = reserved_key::stored_raw_value(input)
                 .map_err(|cause| RecordKey::Task(&record.id).invalid("input", cause))?;
             (record.code.clone(), Some(Arc::from(input)))
         }

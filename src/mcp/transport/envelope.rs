@@ -6,7 +6,7 @@ use axum::body::{Body, Bytes, to_bytes};
 use axum::http::{StatusCode, header};
 use axum::response::Response;
 use common::hint::Reader;
-use common::util::{json_text, text};
+use common::util::{json_text, reserved_key, text};
 use rmcp::model::{ErrorData, JsonRpcError, RequestId};
 use serde::Deserialize;
 use serde_json::error::Category;
@@ -97,15 +97,18 @@ pub(super) async fn read_utf8_body(body: Body, bytes_max: usize) -> Result<Bytes
     }
 }
 
-/// Refuses a message whose names would lose a lone surrogate. The error carries the request id, if known.
+/// Refuses a message that has the reserved key, or whose names would lose a lone surrogate. The error carries the
+/// request id, if known.
 pub(super) fn require_valid_names(text: &str) -> Result<(), (Option<RequestId>, ErrorData)> {
-    check_names(text, JsonKind::McpMessage).map_err(|error| {
+    let refusal = |message: String| {
         let text = json_text::for_serde(text);
         let id = Envelope::parse(text.as_bytes())
             .ok()
             .and_then(|envelope| envelope.id);
-        (id, ErrorData::invalid_params(error.to_string(), None))
-    })
+        (id, ErrorData::invalid_params(message, None))
+    };
+    reserved_key::check(text).map_err(|error| refusal(error.to_string()))?;
+    check_names(text, JsonKind::McpMessage).map_err(|error| refusal(error.to_string()))
 }
 
 /// Returns the error for a body that is valid JSON but not a JSON-RPC message.

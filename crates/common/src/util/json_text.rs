@@ -6,7 +6,9 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, Error as _};
+
+use super::reserved_key;
 
 /// The length of `\uXXXX`.
 const ESCAPE_BYTES: usize = 6;
@@ -16,8 +18,9 @@ const EXACT_DIGITS_MAX: usize = 15;
 /// Parses JSON after [`for_serde`].
 ///
 /// # Errors
-/// The text is not JSON, or does not match `T`.
+/// The text is not JSON, has the [reserved key](reserved_key), or does not match `T`.
 pub fn parse<T: DeserializeOwned>(json: &str) -> serde_json::Result<T> {
+    reserved_key::check(json).map_err(serde_json::Error::custom)?;
     serde_json::from_str(&for_serde(json))
 }
 

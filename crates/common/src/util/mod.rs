@@ -13,5 +13,6 @@ pub mod media_type;
 pub mod raw_json;
 pub mod record_file;
 pub mod repeated_fields;
+pub mod reserved_key;
 pub mod shorten;
 pub mod text;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cluster::proto::FinishTask;
 use common::error_code::ErrorCode;
-use common::util::raw_json;
+use common::util::{raw_json, reserved_key};
 use egress::CallRecord;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -270,6 +270,6 @@ impl StoredReply {
     /// # Errors
     /// Fails if the bytes are not the JSON of a reply.
     pub fn decode(bytes: &[u8]) -> Result<Self, serde_json::Error> {
-        serde_json::from_slice(bytes)
+        reserved_key::parse_stored(bytes)
     }
 }

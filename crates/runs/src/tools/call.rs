@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use base::erased::spawn_blocking;
 use bytes::Bytes;
 use common::config::ToolsConfig;
+use common::util::reserved_key;
 use egress::policy::Policy;
 use egress::{ApprovalSubject, CallLogEntry, Effect, Failure, FailureCode, HostCall, StartedCall};
 use futures::future::BoxFuture;
@@ -69,6 +70,7 @@ fn invalid(reason: impl std::fmt::Display) -> Failure {
 
 impl<'a> Request<'a> {
     fn parse(json: &'a str) -> Result<Self, Failure> {
+        reserved_key::check(json).map_err(invalid)?;
         let request: Self = serde_json::from_str(json).map_err(invalid)?;
         match request.name.len() <= NAME_BYTES_MAX {
             true => Ok(request),

@@ -14,6 +14,7 @@ use cluster::proto::reply::Outcome;
 use cluster::proto::{DeleteTag, HandOver, PutTag, Reason, Refused, TagRecord};
 use cluster::state::{PAGE_ROWS_MAX, TAG_VALUE_BYTES_MAX};
 use common::caller::{Caller, Owner};
+use common::util::reserved_key;
 use serde_json::value::RawValue;
 use stored_data::proposal::{Proposal, Verdict};
 use stored_data::quotas::OverQuota;
@@ -281,7 +282,7 @@ fn check(name: &str) -> Result<(), Error> {
 
 fn tag(record: TagRecord) -> Result<Tag, Error> {
     let value = String::from_utf8(record.value).ok();
-    let value = value.and_then(|text| RawValue::from_string(text).ok());
+    let value = value.and_then(|text| reserved_key::stored_raw_value(text).ok());
     let name = Name::from_stored(&record.name);
     Ok(Tag {
         name: name.plain().to_owned(),

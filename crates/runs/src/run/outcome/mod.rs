@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use common::config::RunConfig;
 use common::error_code::{CallerError as _, ErrorCode};
+use common::util::reserved_key::{self, RESERVED_KEY};
 use common::util::shorten::truncated;
 use serde_json::value::RawValue;
 use stored_data::quotas::QuotaError;
@@ -330,6 +331,10 @@ fn from_done(done: Done, limits: &Limits, config: &RunConfig) -> StoredReply {
     let mut result = None;
     match done.result_json {
         Some(json) if json.len() > bytes_max => result_truncated = true,
+        Some(json) if reserved_key::check(&json).is_err() => warnings.push(format!(
+            "there is no `result`, because an object in the value starts with the key \"{RESERVED_KEY}\", which the \
+             server's JSON parser reserves. The code ran to completion; return the JSON as a string instead"
+        )),
         Some(json) => match RawValue::from_string(json) {
             Ok(value) => result = Some(Arc::from(value)),
             Err(error) => tracing::warn!(%error, "worker sent a result that is not valid JSON"),

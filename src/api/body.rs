@@ -7,6 +7,7 @@ use common::util::{reserved_key, text};
 use common::with_run_options;
 use runs::workspace::FilePath;
 use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
 use utoipa::IntoParams;
 use wire::{ExecutionRequestBody, LanguageName};
 
@@ -160,9 +161,12 @@ fn source(
         let detail = format!("cannot decode the source code: {error}");
         Problem::new(ErrorCode::InvalidRequest, detail)
     })?;
+    if let Some(input) = &options.input {
+        reserved_key::check(input).map_err(|error| Problem::invalid("input", error.to_string()))?;
+    }
     let input = match options.input {
         None => None,
-        Some(text) => Some(reserved_key::new_raw_value(text).map_err(|error| {
+        Some(text) => Some(RawValue::from_string(text).map_err(|error| {
             Problem::invalid("input", format!("`input` is not valid JSON: {error}"))
         })?),
     };

@@ -5,8 +5,9 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use common::util::reserved_key::{self, ReservedKey};
+use common::util::text;
 use common::util::text::NotText;
-use common::util::{reserved_key, text};
 use serde_json::value::RawValue;
 
 use super::args::LanguageArg;
@@ -55,6 +56,14 @@ pub enum Error {
         /// The parse error, with its position.
         source: serde_json::Error,
     },
+    /// An argument is JSON that the server would refuse.
+    #[error("{what}: {source}")]
+    ReservedKey {
+        /// The argument, with the file that it names.
+        what: String,
+        /// The refusal.
+        source: ReservedKey,
+    },
 }
 
 impl Source {
@@ -102,11 +111,11 @@ pub fn json(what: &'static str, argument: Option<String>) -> Result<Option<Arc<R
         Some(file) => (format!("{what} {argument}"), read(file)?),
         None => (what.to_owned(), argument),
     };
-    let value = reserved_key::new_raw_value(json).map_err(|source| Error::NotJson {
-        what,
-        hint,
-        source,
-    })?;
+    if let Err(source) = reserved_key::check(&json) {
+        return Err(Error::ReservedKey { what, source });
+    }
+    let value =
+        RawValue::from_string(json).map_err(|source| Error::NotJson { what, hint, source })?;
     Ok(Some(Arc::from(value)))
 }
 

@@ -25,6 +25,19 @@ async fn send(node: &Node, method: Method, path: &str, body: &str) -> (u16, Stri
     (status, response.text().await.expect("a body"))
 }
 
+/// Creates a task, and returns its path once it waits.
+async fn waiting_task(node: &Node, request: &str) -> String {
+    let (_, task) = send(node, Method::POST, "/api/tasks", request).await;
+    let task: Value = serde_json::from_str(&task).expect("JSON");
+    let path = format!("/api/tasks/{}", task["task_id"].as_str().expect("an id"));
+    wait_until("the task's wait", async || {
+        let (_, text) = send(node, Method::GET, &path, "").await;
+        text.contains(r#""waiting""#)
+    })
+    .await;
+    path
+}
+
 fn tool_call(name: &str, arguments: &str) -> String {
     format!(
         r#"{{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{{"name":"{name}","arguments":{arguments}}}}}"#
@@ -43,11 +56,8 @@ fn hidden_nesting(layers: usize) -> String {
 #[tokio::test]
 async fn requests_with_the_key_are_refused_and_the_node_survives() {
     let node = Node::start(&[]).await;
-    let task = r#"{"code":"await signal('go')"}"#;
-    let (_, task) = send(&node, Method::POST, "/api/tasks", task).await;
-    let task: Value = serde_json::from_str(&task).expect("JSON");
-    let task = task["task_id"].as_str().expect("an id");
-    let signal = format!("/api/tasks/{task}/signals/go");
+    let task = waiting_task(&node, r#"{"code":"await signal('go')"}"#).await;
+    let signal = format!("{task}/signals/go");
     for value in [format!(r#"[{{"{KEY}":"[1,2]"}}]"#), hidden_nesting(200)] {
         let request = format!(r#"{{"code":"input","input":{value}}}"#);
         let call = tool_call("run_js", &request);
@@ -102,6 +112,35 @@ async fn a_result_with_the_key_has_its_text_and_a_warning() {
     assert!(reply.contains(&later_key), "{reply}");
 }
 
+#[tokio::test]
+async fn a_tool_schema_with_the_key_does_not_hide_its_server() {
+    const SERVER: &str = r#"
+import json, sys
+for line in sys.stdin:
+    request = json.loads(line)
+    schema = {"type": "object", "properties": {sys.argv[1]: {"type": "string"}}}
+    result = {
+        "initialize": {"protocolVersion": "2025-06-18", "capabilities": {"tools": {}}, "serverInfo": {"name": "s", "version": "1"}},
+        "tools/list": {"tools": [{"name": "odd", "inputSchema": schema}]},
+        "tools/call": {"content": [], "structuredContent": {sys.argv[1]: "[1]"}},
+    }.get(request["method"])
+    if "id" in request:
+        body = {"result": result} if result else {"error": {"code": -32601, "message": "unknown"}}
+        print(json.dumps({"jsonrpc": "2.0", "id": request["id"], **body}), flush=True)
+"#;
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let server = json!({"command": "/usr/bin/python3", "args": ["-c", SERVER, KEY]});
+    std::fs::write(&file, json!({"mcpServers": {"s": server}}).to_string())
+        .expect("a writable file");
+    let mut command = program();
+    command.args(["exec", "console.log(JSON.stringify(await tools.s.odd({})))"]);
+    let output = run(command.arg("--mcp-servers").arg(file.path())).await;
+    assert!(
+        output.out.contains(&format!(r#"{{"{KEY}":"[1]"}}"#)),
+        "{output:?}"
+    );
+}
+
 async fn start_in(mut command: Command, directory: &Path, cluster_address: &str) -> Node {
     command.args(["--http-port", "0", "--cluster-addr", cluster_address]);
     command.arg("--directory-path").arg(directory);
@@ -119,10 +158,12 @@ async fn values_that_a_release_stored_with_the_key_still_open() {
     command.env_clear().kill_on_drop(true);
     let old = start_in(command, directory.path(), &address).await;
     let value = format!(r#"{{"{KEY}":7}}"#);
-    let request = format!(r#"{{"session":"a","code":"var kept = input; kept","input":{value}}}"#);
+    let request = format!(r#"{{"session":"a","code":"var kept = input; 1","input":{value}}}"#);
+    let result = format!(r#"{{"session":"b","code":"input","input":{value}}}"#);
     let tag = format!(r#"{{"value":{value}}}"#);
     for (method, path, body) in [
         (Method::POST, "/api/exec", request),
+        (Method::POST, "/api/exec", result),
         (Method::PUT, "/api/tags/a", tag),
     ] {
         let (status, text) = send(&old, method, path, &body).await;
@@ -132,24 +173,31 @@ async fn values_that_a_release_stored_with_the_key_still_open() {
     // A long request is stored in a blob instead of the task's record.
     for padding in [0, 20_000] {
         let padding = " ".repeat(padding);
-        let code = format!("await signal('go') + Object.values(input)[0]{padding}");
+        let schema = format!("{{enum: [1, {{'{KEY}': '2'}}]}}");
+        let code = format!("await signal('go', {{schema: {schema}}}) + input['{KEY}']{padding}");
         let request = format!(r#"{{"code":"{code}","input":{value}}}"#);
-        let (_, task) = send(&old, Method::POST, "/api/tasks", &request).await;
-        let task: Value = serde_json::from_str(&task).expect("JSON");
-        let task = task["task_id"].as_str().expect("an id");
-        tasks.push(format!("/api/tasks/{task}"));
+        tasks.push(waiting_task(&old, &request).await);
     }
+    let call = json!({"code": format!("await tools.c({{a: {value}}})"), "tools": [{"name": "c"}]});
+    let calling_task = waiting_task(&old, &call.to_string()).await;
     old.signal(Signal::TERM);
     old.wait_for_exit().await;
 
     let node = start_in(program(), directory.path(), &address).await;
+    let migration = run(program().args(["session", "migrate", "a", "--url", &node.url("")])).await;
+    assert_eq!(migration.code, Some(0), "{migration:?}");
     let keys = json!({"session": "a", "code": "Object.keys(kept)"});
     assert_eq!(node.exec_ok(keys).await["result"], json!([KEY]));
     let replaced = value.replace('$', "\u{FFFD}");
-    for path in ["/api/sessions/a/log", "/api/tags/a", "/api/tags"] {
-        let (_, text) = send(&node, Method::GET, path, "").await;
+    for path in ["/api/sessions/b/log", "/api/tags/a", "/api/tags"] {
+        let text = node.get_json(path).await.to_string();
         assert!(text.contains(&replaced), "{path}: {text}");
     }
+    let claim = r#"{"claim":"abcdefghijkl","wait_ms":20000}"#;
+    let path = format!("{calling_task}/calls/claim");
+    let (_, calls) = send(&node, Method::POST, &path, claim).await;
+    let calls: Value = serde_json::from_str(&calls).expect("JSON");
+    assert_eq!(calls["calls"][0]["arguments"]["a"].to_string(), replaced);
     for task in tasks {
         send(&node, Method::POST, &format!("{task}/signals/go"), "1").await;
         wait_until("the task's result", async || {

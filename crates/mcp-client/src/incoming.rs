@@ -1,6 +1,7 @@
 //! Rewrites a server's messages before rmcp parses them, because rmcp rounds long numbers and rejects a whole message
 //! for one malformed part. A tool's result and an error's `data` pass through rmcp as strings of their JSON.
 
+use common::util::reserved_key;
 use rmcp::model::{ErrorCode, ErrorData, RequestId, ServerJsonRpcMessage};
 use serde_json::{Value, json};
 
@@ -37,7 +38,7 @@ pub(crate) fn rewrite(server: &Server, bytes: &[u8]) -> Option<String> {
     } else {
         message.approximate()
     };
-    Some(rewritten.to_string())
+    Some(reserved_key::replace(&rewritten.to_string()).into_owned())
 }
 
 /// Many servers write `null` for an absent member.

@@ -399,7 +399,7 @@ impl Tasks {
             calls.push(ClientCall {
                 id: call_id(&call),
                 tool: call.tool,
-                arguments: RawValue::from_string(arguments.to_owned())
+                arguments: RawValue::from_string(arguments)
                     .map_err(|cause| RecordKey::Commit(&heap.0).invalid("arguments", cause))?,
                 attempt: call.attempt,
             });

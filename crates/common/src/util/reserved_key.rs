@@ -3,20 +3,21 @@
 //! `serde_json` marks raw JSON internally with an object whose first key is [`RESERVED_KEY`]. If a user's object starts
 //! with that key, a [`serde_json::Value`] silently becomes the JSON in the key's string, and a [`RawValue`] fails to
 //! parse. New JSON with such an object is therefore refused. Releases up to 0.6.0 could store it, so stored JSON gets
-//! another key instead, and stays readable.
+//! another key instead, and stays readable. Code that takes a stored input gets the original key back.
 
 use std::borrow::Cow;
 use std::ops::Range;
 
-use serde::de::{DeserializeOwned, Error as _};
+use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
 use super::json_text::string_end;
 
 /// The key that must not be the first of an object.
 pub const RESERVED_KEY: &str = "$serde_json::private::RawValue";
-/// The literal that replaces the key in stored JSON. As in other text, U+FFFD stands for what cannot be passed on.
-const REPLACEMENT: &str = "\"\u{FFFD}serde_json::private::RawValue\"";
+/// The literal that replaces the key in stored JSON. As in other text, U+FFFD stands for what cannot be passed on. No
+/// encoder writes an escape in mixed case, so [`restore`] can tell this literal from a user's own U+FFFD.
+const REPLACEMENT: &str = r#""\ufFfDserde_json::private::RawValue""#;
 
 /// An object starts with [`RESERVED_KEY`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,15 +36,6 @@ pub fn check(json: &str) -> Result<(), ReservedKey> {
         Some(_) => Err(ReservedKey),
         None => Ok(()),
     }
-}
-
-/// Validates new JSON without converting it.
-///
-/// # Errors
-/// The text is not JSON, or an object starts with the reserved key.
-pub fn new_raw_value(json: String) -> serde_json::Result<Box<RawValue>> {
-    check(&json).map_err(serde_json::Error::custom)?;
-    RawValue::from_string(json)
 }
 
 /// Validates stored JSON, and changes nothing but the reserved key.
@@ -68,7 +60,17 @@ pub fn parse_stored<T: DeserializeOwned>(bytes: &[u8]) -> serde_json::Result<T> 
     })
 }
 
-fn replace(json: &str) -> Cow<'_, str> {
+/// Undoes [`replace`], so that a replayed run or a queued task computes with the input that it was given.
+pub fn restore(json: &str) -> Cow<'_, str> {
+    if json.contains(REPLACEMENT) {
+        Cow::Owned(json.replace(REPLACEMENT, &format!("\"{RESERVED_KEY}\"")))
+    } else {
+        Cow::Borrowed(json)
+    }
+}
+
+/// Replaces the reserved key in JSON that cannot be refused any more.
+pub fn replace(json: &str) -> Cow<'_, str> {
     let mut replaced = String::new();
     let mut copied = 0;
     for literal in literals(json) {
@@ -130,6 +132,7 @@ mod tests {
             assert_eq!(stored.get() == json, is_accepted, "{json}");
             let parsed: Box<RawValue> = parse_stored(json.as_bytes()).expect("stored JSON opens");
             assert_eq!(parsed.get(), stored.get());
+            assert_eq!(restore(stored.get()), json.replace(&escaped, RESERVED_KEY));
         }
     }
 

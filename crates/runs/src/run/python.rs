@@ -2,7 +2,7 @@
 
 use common::config::{Bound, PerLimit, RunConfig};
 use common::hint::Hint;
-use common::util::json_text;
+use common::util::{json_text, reserved_key};
 use sessions::{PythonError, Target};
 
 use super::limits::Limits;
@@ -47,10 +47,11 @@ pub fn python_defaults(config: &RunConfig) -> PerLimit<u64> {
 
 /// Prepares an input or a signal for the code. Only JavaScript needs large integers as strings.
 pub(super) fn json_for_code(json: &str, is_python: bool) -> String {
+    let json = reserved_key::restore(json);
     if is_python {
-        json.to_owned()
+        json.into_owned()
     } else {
-        json_text::for_javascript(json).into_owned()
+        json_text::for_javascript(&json).into_owned()
     }
 }
 

@@ -202,7 +202,7 @@ impl Recovery<'_> {
         /// The arguments tell a person which of several calls is meant.
         const ARGUMENTS_BYTES_MAX: usize = 200;
         let arguments = call.client_arguments().unwrap_or_default();
-        let shown = shorten::ellipsize_bytes(arguments, ARGUMENTS_BYTES_MAX);
+        let shown = shorten::ellipsize_bytes(&arguments, ARGUMENTS_BYTES_MAX);
         let known = format!("{shown} was claimed by a client that stopped responding");
         if let Some(answer) = supplied.and_then(|outcome| self.supplied_answer(call, outcome)) {
             return CallResolution::Answered(answer);

@@ -1,7 +1,7 @@
 //! Parses and validates the request of a `signal()` call.
 
 use cluster::proto::TaskAsk;
-use common::util::json_text;
+use common::util::{json_text, reserved_key};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -25,7 +25,9 @@ struct SignalName {
 
 /// Parses the request of a `signal()` call, or returns why it is invalid.
 pub(super) fn read(call: u32, request: &str) -> Result<TaskAsk, String> {
-    let parsed: SignalRequest = json_text::parse(request).map_err(|error| error.to_string())?;
+    // A new request with the reserved key is refused before this, but an earlier release may have stored one.
+    let parsed: SignalRequest =
+        json_text::parse(&reserved_key::replace(request)).map_err(|error| error.to_string())?;
     if !base::names::is_name(&parsed.name) {
         return Err("a signal name must be 1 to 256 bytes without control characters".to_owned());
     }

@@ -139,7 +139,7 @@ impl Step {
     }
 
     /// The arguments of a call to a client's tool, as JSON.
-    pub fn client_arguments(&self, call: u32) -> Option<&str> {
+    pub fn client_arguments(&self, call: u32) -> Option<String> {
         self.open
             .iter()
             .find(|open| open.id == call)?

@@ -2,6 +2,7 @@
 
 use cluster::proto::{TaskClientCall, TaskProgram};
 use common::util::clock::now_ms;
+use common::util::reserved_key;
 use egress::{FailureCode, MayCall};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -39,17 +40,18 @@ impl OpenCall {
     }
 
     /// The arguments of a client call, as JSON.
-    pub fn client_arguments(&self) -> Option<&str> {
+    pub fn client_arguments(&self) -> Option<String> {
         #[derive(Deserialize)]
         struct Request<'a> {
             #[serde(default, borrow)]
             arguments: Option<&'a RawValue>,
         }
         if let Some(converted) = &self.client.as_ref()?.converted_arguments {
-            return Some(converted.as_str());
+            return Some(reserved_key::replace(converted).into_owned());
         }
-        let request: Request<'_> = serde_json::from_str(&self.request).ok()?;
-        Some(request.arguments.map_or("{}", RawValue::get))
+        let request = reserved_key::replace(&self.request);
+        let request: Request<'_> = serde_json::from_str(&request).ok()?;
+        Some(request.arguments.map_or("{}", RawValue::get).to_owned())
     }
 
     /// The entry for the task's record, if the call is offered.
@@ -73,7 +75,7 @@ impl PendingCallEntry {
         };
         let entry = self.call_log.begin();
         entry.set_target("tools/call", &client.target.tool);
-        entry.sent(self.call.client_arguments().map_or(0, str::len));
+        entry.sent(self.call.client_arguments().map_or(0, |json| json.len()));
         match answer.piece.as_ref().filter(|body| !body.bytes.is_empty()) {
             Some(body) => {
                 entry.answered(200);

@@ -14,6 +14,7 @@ use base::erased;
 use cluster::state::CAPABILITIES_MAX;
 use common::config::ProgramsConfig;
 use common::util::clock::now_ms;
+use common::util::reserved_key;
 use egress::{
     CallFactory, CallLog, CallShape, FailureCode, REQUEST_BYTES_MAX, RepeatTracker, SingleCall,
 };
@@ -308,7 +309,9 @@ impl PendingCallTable {
             return Err((FailureCode::CallsLimit, why));
         }
         if is_signal {
-            let message = signal_request::read(call.id, &call.request)
+            let message = reserved_key::check(&call.request)
+                .map_err(|error| error.to_string())
+                .and_then(|()| signal_request::read(call.id, &call.request))
                 .and_then(|wait| signal_request::check_schema(&wait.schema).map(|_| wait));
             let message =
                 message.map_err(|why| (FailureCode::InvalidRequest, format!("signal: {why}")))?;

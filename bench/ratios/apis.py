@@ -26,15 +26,17 @@ SCRIPT = """(async () => {
   %(data)s
   let started = performance.now(), i = 0, last;
   %(setup)s
+  // The sandbox's clock ticks every 0.1 ms. A shorter time counts as one tick, because a ratio of 0 has no geometric mean.
+  const elapsed = () => performance.now() - started || 0.1;
   const batch = async (calls) => { for (const end = i + calls; i < end; i++) last = %(expression)s; };
   await batch(%(cold_calls)d);
-  const cold = (performance.now() - started) / i, result = last, times = [];
+  const cold = elapsed() / i, result = last, times = [];
   // Each batch takes about 2 ms. The first half of them is the warm-up.
   for (let calls = i; times.length < %(batches)d; ) {
     calls = Math.min(Math.ceil(2 / (times.at(-1) ?? cold)), 8 * calls);
     started = performance.now();
     await batch(calls);
-    times.push((performance.now() - started) / calls);
+    times.push(elapsed() / calls);
   }
   const warm = times.slice(times.length >> 1).sort((a, b) => a - b)[times.length >> 2];
   const isBinary = result instanceof ArrayBuffer || result instanceof Uint8Array;

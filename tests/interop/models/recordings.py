@@ -5,7 +5,7 @@
 The arguments are clones of 0xPlaygrounds/rig, pydantic/pydantic-ai and vercel/ai. COMMAND replaces `cargo test`.
 It needs PyYAML. A stream passes if the reply has its text, calls and token total, and the next request has every
 signature up to the end of the answer, a result for each call and no unknown chat field.
-A recorded error must reach the caller.
+A recorded error must reach the caller, and a chat stream that breaks off must give an error.
 """
 
 import json
@@ -29,6 +29,9 @@ from tests.harness.model_server.protocols import Json
 CARGO = ["cargo", "test", "-p", "mcp-v8-models", "--lib", "--"]
 MARKERS = {"message_start": "anthropic", "response.created": "openai", "candidates": "gemini", "choices": "chat"}
 CHAT_FIELDS = {"role", "content", "refusal", "tool_calls", "reasoning", "reasoning_content", "reasoning_details"}
+# GitHub Copilot and Google stream reasoning or its signature in these, and take them back in the next request.
+CHAT_FIELDS |= {"reasoning_text", "reasoning_opaque", "extra_content"}
+PROJECTS = {"rig", "pydantic-ai", "ai"}
 ANTHROPIC_TOKENS = ("input_tokens", "output_tokens", "cache_read_input_tokens", "cache_creation_input_tokens")
 
 
@@ -40,6 +43,8 @@ class Recording:
     protocol: str
     body: str
     events: list[Json]
+    # Gemini sends a long reply in parts. These are the bodies of the later parts, by the token that requests each.
+    continuations: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass
@@ -74,13 +79,15 @@ def files(clone: str, pattern: str) -> Iterator[tuple[str, str]]:
 
 def responses(rig: str, pydantic: str, vercel: str) -> Iterator[tuple[str, object]]:
     """Yields the name and the body of each response that may be a stream."""
-    for path, text in files(rig, r"^tests/cassettes/.*\.yaml$"):
+    for path, text in files(rig, r"/cassettes/.*\.yaml$"):
         for index, exchange in enumerate(yaml.load_all(text, yaml.CSafeLoader) if "data:" in text else []):
             yield f"rig/{path}#{index}", exchange["then"].get("body")
     for path, text in files(pydantic, r"cassettes/.*\.yaml$"):
         if "event-stream" in text:
             for index, exchange in enumerate(yaml.load(text, yaml.CSafeLoader)["interactions"]):
-                yield f"pydantic-ai/{path}#{index}", (exchange["response"].get("body") or {}).get("string")
+                # The project has cassettes in two formats.
+                body = exchange["response"].get("body") or {}
+                yield f"pydantic-ai/{path}#{index}", body.get("string") or body.get("content")
     for path, text in files(vercel, r"^packages/.*__fixtures__/.*\.chunks\.txt$"):
         yield f"ai/{path}", "".join(f"data: {line}\n\n" for line in text.split("\n") if line.strip())
 
@@ -107,6 +114,19 @@ def values(tree: object, key: str) -> Iterator[Any]:
     if isinstance(tree, list):
         for child in tree:
             yield from values(child, key)
+
+
+def join_continuations(recordings: list[Recording]) -> list[Recording]:
+    """Appends each later part of a Gemini reply to the recording of its first part."""
+    joined: list[Recording] = []
+    for recording in recordings:
+        if joined and "CONTINUATION" in values(joined[-1].events[-1], "finishReason"):
+            token = next(values(joined[-1].events[-1], "continuationToken"))
+            joined[-1].continuations[token] = recording.body
+            joined[-1].events += recording.events
+        else:
+            joined.append(recording)
+    return joined
 
 
 def exclusion(recording: Recording) -> str | None:
@@ -143,10 +163,11 @@ def read_anthropic(events: list[Json]) -> Expected:
 def read_gemini(events: list[Json]) -> Expected:
     """Reads a generateContent stream."""
     parts = [part for group in values(events, "parts") for part in group]
+    part_ends = [event for event in events if "CONTINUATION" in values(event, "finishReason")]
     return Expected(
         text="".join(part.get("text", "") for part in parts if not part.get("thought")),
         calls=[[call["name"], json.dumps(call.get("args", {}))] for call in values(parts, "functionCall")],
-        tokens=[0, *values(events, "totalTokenCount")][-1],
+        tokens=sum(values(part_ends, "totalTokenCount")) + [0, *values(events, "totalTokenCount")][-1],
         signatures=list(values(parts, "thoughtSignature")),
         is_cut="MAX_TOKENS" in values(events, "finishReason"),
     )
@@ -156,6 +177,8 @@ def read_openai(events: list[Json]) -> Expected:
     """Reads a Responses stream."""
     items = [event["item"] for event in events if event["type"] == "response.output_item.done"]
     ends = [event for event in events if event["type"] in ("response.output_text.done", "response.refusal.done")]
+    # Meta sends neither of those events.
+    ends = ends or [part for item in items if item["type"] == "message" for part in item["content"]]
     answer_end = max((index + 1 for index, item in enumerate(items) if item["type"] != "reasoning"), default=0)
     return Expected(
         text="".join(event.get("text") or event.get("refusal", "") for event in ends),
@@ -176,7 +199,8 @@ def read_chat(events: list[Json]) -> Expected:
         signatures=[*values(details, "signature"), *values(details, "data")],
         is_cut="length" in values(events, "finish_reason"),
     )
-    if any(values(details, "signature")):
+    expected.signatures += [*values(deltas, "reasoning_opaque"), *values(deltas, "thought_signature")]
+    if any(values(details, "signature")) and any(values(details, "text")):
         expected.signatures.append("".join(values(details, "text")))
     for delta in deltas:
         content = delta.get("content") or delta.get("refusal") or ""
@@ -196,6 +220,11 @@ def arguments(text: str) -> object:
         return text
 
 
+def is_truncated(recording: Recording) -> bool:
+    """Whether a chat stream ends with neither a finish reason nor `[DONE]`."""
+    return recording.protocol == "chat" and not any(values(recording.events, "finish_reason")) and "data: [DONE]" not in recording.body
+
+
 def faults(recording: Recording, result: Json) -> list[str]:
     """Lists what is wrong with the client's result."""
     readers = {"anthropic": read_anthropic, "gemini": read_gemini, "openai": read_openai, "chat": read_chat}
@@ -205,6 +234,8 @@ def faults(recording: Recording, result: Json) -> list[str]:
         is_malformed_call = error.get("code") == "tool_use_failed"
         reasons = values(result, "stop_detail" if is_malformed_call else "error")
         return [] if error["message"] in "".join(reasons) else ["the provider's reason"]
+    if is_truncated(recording):
+        return [] if "error" in result else ["an incomplete reply was accepted"]
     if "error" in result:
         return [result["error"]]
     message = result["reply"]["message"]
@@ -231,7 +262,8 @@ def replay(recordings: list[Recording], command: list[str]) -> list[Json]:
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
             request = self.path + self.rfile.read(int(self.headers["content-length"])).decode()
-            body = recordings[int(re.findall(r"case-(\d+)", request)[0])].body
+            recording = recordings[int(re.findall(r"case-(\d+)", request)[0])]
+            body = next((part for token, part in recording.continuations.items() if token in request), recording.body)
             self.wfile.write(f"HTTP/1.0 200 OK\r\ncontent-type: text/event-stream\r\n\r\n{body}\n\n".encode())
 
     with HTTPServer(("127.0.0.1", 0), Handler) as server, tempfile.TemporaryDirectory() as directory:
@@ -249,7 +281,9 @@ def main() -> None:
     """Prints the failures and the counts."""
     if not sys.argv[3:]:
         sys.exit(__doc__)
-    found = [recording for name, body in responses(*sys.argv[1:4]) if (recording := parse(name, body))]
+    found = join_continuations([recording for name, body in responses(*sys.argv[1:4]) if (recording := parse(name, body))])
+    if empty := PROJECTS - {recording.name.partition("/")[0] for recording in found}:
+        sys.exit(f"found no recording in {', '.join(sorted(empty))}; check the clone, and the paths in responses()")
     counts = Counter(f"left out: {reason}" for reason in map(exclusion, found) if reason)
     recordings = [recording for recording in found if not exclusion(recording)]
     failed = 0

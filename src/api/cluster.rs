@@ -41,7 +41,7 @@ pub fn routes() -> OpenApiRouter<Services> {
     "answered_by": "n1",
     "failures_tolerated": 0,
     "nodes": [{
-        "name": "n2", "address": "10.0.0.2:7000", "voter": true, "compute": false, "draining": false, "version": "0.7.0"
+        "name": "n2", "address": "10.0.0.2:7000", "voter": true, "compute": false, "draining": false, "version": "0.8.0"
     }],
     "problems": ["no answer from n2 (10.0.0.2:7000): start the node, or check its log and its network"],
     "problem_details": [{

@@ -31,7 +31,7 @@ pub fn routes() -> OpenApiRouter<Services> {
 #[schema(example = json!({
     "status": "ok",
     "service": "mcp-v8",
-    "version": "0.7.0",
+    "version": "0.8.0",
     "transport": "http",
     "capabilities": {"mcp": true}
 }))]

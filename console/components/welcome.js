@@ -24,7 +24,7 @@ function snippet(help, name, text, language) {
  */
 export function welcome(me, examples) {
   const needsKey = me.proof !== "anonymous";
-  const server = { type: "http", url: `${apiUrl("/mcp")}?replies=text`, headers: needsKey ? { Authorization: "Bearer YOUR_KEY" } : undefined };
+  const server = { type: "http", url: apiUrl("/mcp"), headers: needsKey ? { Authorization: "Bearer YOUR_KEY" } : undefined };
   const configuration = JSON.stringify({ mcpServers: { js: server } }, null, 2);
   const command = [`curl '${apiUrl("/api/exec")}'`, needsKey && '-H "Authorization: Bearer $MCP_V8_TOKEN"', "-H 'Content-Type: application/json'", `-d '{"code": "6 * 7"}'`];
   const links = examples.map(({ title, text }, example) => h("a", { class: "card", href: address("playground", undefined, { example }) }, h("span", "strong", title), h("span", "muted", text)));

@@ -50,7 +50,9 @@ console.log(JSON.stringify([tool.description, rows]));
 
 def through_mcp(http, session, code):
     params = {"name": "run_js", "arguments": {"code": code, "session": session.name}}
-    result = http.post("/mcp", json={"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params}).json()["result"]
+    request = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params}
+    # This form keeps the list of links, which only MCP has, out of the first block.
+    result = http.post("/mcp?replies=structured", json=request).json()["result"]
     return [result["content"][0]["text"], result["isError"], [block["data"] for block in result["content"] if block["type"] == "image"]]
 
 

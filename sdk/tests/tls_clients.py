@@ -89,7 +89,8 @@ def count_with_python(server: TlsNode, report: Report) -> None:
 
 def count_with_mcp(transport: str, server: TlsNode, report: Report) -> None:
     async def count() -> None:
-        client = Client(sse_client(server.sse_url), mode="legacy") if transport == "sse" else Client(f"{server.url}/mcp")
+        query = "?replies=structured"
+        client = Client(sse_client(server.sse_url + query), mode="legacy") if transport == "sse" else Client(f"{server.url}/mcp{query}")
         async with client:
             while report((await client.call_tool("run_js", {"session": transport, "code": INCREMENT})).structured_content["result"]):
                 pass

@@ -1,6 +1,6 @@
 //! The state that the handlers of one transport, or of one stdio client, share.
 
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 use agents::code_tool::Permissions;
 use axum::http::request::Parts;
@@ -67,19 +67,12 @@ impl Shared {
 
     /// The form of tool results that the request's URL or the settings choose.
     pub fn reply_form(&self, context: &RequestContext<RoleServer>) -> McpReplies {
-        static ADVICE: Once = Once::new();
         let of_url = context
             .extensions
             .get::<Parts>()
             .and_then(|parts| replies::of_uri(&parts.uri));
-        of_url.or(self.services.config.mcp.replies).unwrap_or_else(|| {
-            ADVICE.call_once(|| {
-                tracing::info!(
-                    "MCP replies include structuredContent, which some clients show their model instead of the shorter \
-                     text and the images; for a model's client, use --mcp-replies text, or ?replies=text in its URL"
-                );
-            });
-            McpReplies::Structured
-        })
+        of_url
+            .or(self.services.config.mcp.replies)
+            .unwrap_or_default()
     }
 }

@@ -24,7 +24,7 @@ async fn agent(node: &Node, arguments: &[&str], code: i32) -> ProcessOutput {
 
 async fn mcp(node: &Node, method: &str, params: Value) -> Value {
     let request = Client::new()
-        .post(node.url("/mcp"))
+        .post(node.url("/mcp?replies=structured"))
         .header("accept", "application/json, text/event-stream")
         .json(&json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}));
     let response = request.send().await.expect("the node responds");

@@ -92,7 +92,7 @@ async fn a_result_with_the_key_has_its_text_and_a_warning() {
     let node = Node::start(&[]).await;
     let request = json!({"session": "a", "code": format!("var kept = {{'{KEY}': '[1,2]'}}; kept")});
     let call = tool_call("run_js", &request.to_string());
-    let (_, call) = send(&node, Method::POST, "/mcp", &call).await;
+    let (_, call) = send(&node, Method::POST, "/mcp?replies=structured", &call).await;
     let call: Value = serde_json::from_str(&call).expect("JSON");
     let reply = node.exec_ok(request).await;
     for reply in [&reply, &call["result"]["structuredContent"]] {

@@ -30,7 +30,7 @@ async fn call_tool(node: &Node, name: &str, arguments: &str) -> Value {
     let body = format!(
         r#"{{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{{"name":"{name}","arguments":{arguments}}}}}"#
     );
-    let text = send(node, Method::POST, "/mcp", &body).await;
+    let text = send(node, Method::POST, "/mcp?replies=structured", &body).await;
     serde_json::from_str::<Value>(&text).expect("JSON")["result"]["structuredContent"].take()
 }
 

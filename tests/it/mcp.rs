@@ -11,7 +11,7 @@ fn call(id: u64, tool: &str, arguments: Value) -> Value {
 }
 
 fn post(node: &Node, accept: &str, version: Option<&str>) -> RequestBuilder {
-    let request = reqwest::Client::new().post(node.url("/mcp"));
+    let request = reqwest::Client::new().post(node.url("/mcp?replies=structured"));
     let request = request.header("accept", accept);
     match version {
         Some(version) => request.header("mcp-protocol-version", version),

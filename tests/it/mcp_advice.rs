@@ -153,7 +153,8 @@ async fn advice_names_only_offered_tools() {
         ("tag_get", json!({"name": "none"}), "none"),
     ];
     for cases in cases.chunk_by(|left, right| left.0 == right.0) {
-        let node = start(&["--allow-commands", "--mcp-tools", cases[0].0]).await;
+        let structured = "--mcp-replies=structured";
+        let node = start(&["--allow-commands", structured, "--mcp-tools", cases[0].0]).await;
         let (text, tools) = context(&node).await;
         assert_names_only(&text, &tools);
         for (tool, arguments, part) in cases {

@@ -74,4 +74,4 @@ async def main(url: str, key: str) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(main(sys.argv[1].rstrip("/") + "/mcp", os.environ["MCP_V8_TOKEN"]))
+    asyncio.run(main(sys.argv[1].rstrip("/") + "/mcp?replies=structured", os.environ["MCP_V8_TOKEN"]))

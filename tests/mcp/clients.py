@@ -357,7 +357,7 @@ async def guarded(program: str, home: str) -> None:
         found = next(filter(None, (re.search(r"listening on (http://\S+)", line) for line in node.stdout)))
         make = [program, "key", "--directory-path", home, "create", "sdk"]
         key = subprocess.run(make, check=True, capture_output=True, text=True).stdout.strip()
-        await access.main(found[1] + "/mcp", key)
+        await access.main(found[1] + "/mcp?replies=structured", key)
         check("with a key", "the whole conversation", True)
     except BaseException:
         check("with a key", "the whole conversation", False, traceback.format_exc())
@@ -380,7 +380,7 @@ async def main(program: str, home: str) -> None:
                 address[found[1]] = found[2]
             if len(address) == 2:
                 break
-        http, sse = address["http"] + "/mcp", address["sse"] + "/sse"
+        http, sse = address["http"] + "/mcp?replies=structured", address["sse"] + "/sse?replies=structured"
         newest, older = "2026-07-28", "2025-11-25"
         await everything("modern", http, newest, mode=newest, log_level="info")
         await everything("auto", http, newest, mode="auto", log_level="info")
@@ -390,7 +390,7 @@ async def main(program: str, home: str) -> None:
         await guarded(program, f"{home}/guarded")
         for way, place in [("through the node", home), ("alone", f"{home}/alone")]:
             places = {"XDG_DATA_HOME": place, "TMPDIR": home}
-            stdio = StdioServerParameters(command=program, args=[], env=places)
+            stdio = StdioServerParameters(command=program, args=["--mcp-replies", "structured"], env=places)
             await everything(f"stdio, {way}", stdio, newest, mode="auto", log_level="info")
             await everything(f"stdio, {way}, legacy", stdio, older, mode="legacy")
     finally:

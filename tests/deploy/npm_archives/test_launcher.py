@@ -9,6 +9,7 @@ from .project import LAUNCHER, MCP_SDK, SERVER, WAIT_SECS, ProjectTestCase, arch
 class LauncherTests(ProjectTestCase):
     def test_npx_serves_mcp(self):
         command = ["npx", "--yes", "--offline", "--package", archive(LAUNCHER), "--package", archive(SERVER), "mcp-v8"]
+        command.append("--mcp-replies=structured")
         # The second start uses the cache of npx.
         for _ in range(2):
             self.assert_runs("node", self.project / "mcp-client.cjs", *command, env=self.env | {"NODE_PATH": str(MCP_SDK)})

@@ -26,6 +26,7 @@ STOP_DELAY_SECS = 2
 # One request for each node.
 ROUNDS = 3
 STREAMED_REPLIES = 700
+STRUCTURED = "?replies=structured"
 JSON_HEADERS = {"Accept": "application/json", "MCP-Protocol-Version": "2025-11-25"}
 STREAM_HEADERS = {**JSON_HEADERS, "Accept": "application/json, text/event-stream"}
 COUNTER = "globalThis.count = (globalThis.count ?? 0) + 1"
@@ -115,13 +116,13 @@ class BalancedCluster(unittest.TestCase):
         session = unique_name()
         for count, version in enumerate(("2024-11-05", "2025-03-26", "2025-06-18"), 1):
             headers = {**JSON_HEADERS, "MCP-Protocol-Version": version}
-            reply = self.client.send("POST", f"{balancer.url}/mcp", run_js(COUNTER, session=session), headers)
+            reply = self.client.send("POST", f"{balancer.url}/mcp{STRUCTURED}", run_js(COUNTER, session=session), headers)
             self.assertEqual(value_of(reply.json()), count)
         for _ in range(ROUNDS):
             self.assertEqual(self.client.send("POST", f"{balancer.url}/api/exec", {"code": "6 * 7"}).json()["result"], 42)
 
     def check_sdks(self, balancer: Balancer) -> None:
-        mcp, sse = f"{balancer.url}/mcp", urljoin(balancer.sse_url, "/sse")
+        mcp, sse = f"{balancer.url}/mcp{STRUCTURED}", urljoin(balancer.sse_url, f"/sse{STRUCTURED}")
         for sdk, url in (SDK_1, mcp), (SDK_2_MODERN, mcp), (SDK_1, sse):
             runs = [call("run_js", code="6 * 7")] * ROUNDS + [call("run_js", code=COUNTER, session=unique_name())] * ROUNDS
             starts = [call("execution_start", code="6 * 7")] * ROUNDS
@@ -137,7 +138,7 @@ class BalancedCluster(unittest.TestCase):
     @contextlib.contextmanager
     def sse_session(self, url: str) -> Iterator[tuple[str, Iterator[str]]]:
         """Yields the path for messages, and the stream's events."""
-        with self.client.open("GET", f"{url}/sse") as stream:
+        with self.client.open("GET", f"{url}/sse{STRUCTURED}") as stream:
             self.assertEqual(stream.status, 200)
             events = event_data(stream)
             path = next(events)
@@ -283,7 +284,7 @@ class BalancedCluster(unittest.TestCase):
         def check(balancer: Balancer) -> None:
             started = time.monotonic()
             request = run_js("await new Promise(resolve => setTimeout(resolve, 65_000)); 42")
-            self.assertEqual(value_of(self.client.send("POST", f"{balancer.url}/mcp", request, JSON_HEADERS).json()), 42)
+            self.assertEqual(value_of(self.client.send("POST", f"{balancer.url}/mcp{STRUCTURED}", request, JSON_HEADERS).json()), 42)
             self.assertGreaterEqual(time.monotonic() - started, 65)
 
         self.through_each(check)
@@ -293,7 +294,7 @@ class BalancedCluster(unittest.TestCase):
 
         def is_cut(number: int) -> bool:
             try:
-                reply = self.client.send("POST", f"{traefik.url}/mcp", run_js(str(number)), STREAM_HEADERS)
+                reply = self.client.send("POST", f"{traefik.url}/mcp{STRUCTURED}", run_js(str(number)), STREAM_HEADERS)
             except (IncompleteRead, ConnectionError):
                 return True
             events = list(event_data(reply.content().splitlines()))

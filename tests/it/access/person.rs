@@ -113,7 +113,7 @@ impl Person {
     pub async fn call(&self, tool: &str, arguments: Value) -> (u16, Value) {
         let params = json!({"name": tool, "arguments": arguments});
         let message = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params});
-        self.ask("POST /mcp", message).await
+        self.ask("POST /mcp?replies=structured", message).await
     }
 }
 

@@ -40,7 +40,9 @@ async fn fetch_works_from_every_entry_point() {
         "jsonrpc": "2.0", "id": 1, "method": "tools/call",
         "params": { "name": "run_js", "arguments": { "code": code } },
     });
-    let request = reqwest::Client::new().post(node.url("/mcp")).json(&call);
+    let request = reqwest::Client::new()
+        .post(node.url("/mcp?replies=structured"))
+        .json(&call);
     let reply = request.header("accept", "application/json").send().await;
     let reply: Value = reply.expect("an answer").json().await.expect("JSON");
     assert_eq!(

@@ -97,7 +97,7 @@ impl Payments {
         let body = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "run_js", "arguments": arguments}});
         self.post(
             node,
-            "/mcp",
+            "/mcp?replies=structured",
             &body,
             &[
                 headers,

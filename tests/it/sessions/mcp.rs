@@ -29,7 +29,7 @@ pub async fn call(node: &Node, tool: &str, arguments: Value, header: Option<&str
 }
 
 pub(super) fn post(node: &Node) -> RequestBuilder {
-    let request = Client::new().post(node.url("/mcp"));
+    let request = Client::new().post(node.url("/mcp?replies=structured"));
     request
         .header("content-type", "application/json")
         .header("accept", "application/json, text/event-stream")

@@ -26,7 +26,7 @@ fn text(reply: &Value) -> &str {
 
 #[tokio::test]
 async fn each_form_has_what_a_model_needs() {
-    let node = Node::start(&["--mcp-replies", "text"]).await;
+    let node = Node::start(&[]).await;
     let structured = async |tool, arguments| {
         call(&node, "?replies=structured", tool, arguments).await["structuredContent"].take()
     };
@@ -96,7 +96,8 @@ async fn each_form_has_what_a_model_needs() {
 
 #[tokio::test]
 async fn images_inside_a_result_reach_the_model() {
-    let node = Node::start(&[]).await;
+    // The URL's form overrides the node's.
+    let node = Node::start(&["--mcp-replies", "structured"]).await;
     let setup = "const png = n => Buffer.concat([Buffer.from(input, 'base64'), Buffer.alloc(n)]);
         const item = n => ({ type: 'image', mimeType: 'image/png', data: png(n).toString('base64') });";
     for (value, images, part) in [

@@ -259,11 +259,14 @@ async fn an_agent_has_the_access_of_its_client() {
 #[tokio::test(flavor = "multi_thread")]
 async fn replies_and_tools_are_chosen_per_client() {
     let user = User::new();
-    let mut holder = user.open("A", "mcp-replies = 'text'").await;
+    let open_for_model = async |project: &str, settings: &str| {
+        let mut command = user.editor(project, settings);
+        command.env_remove("MCP_V8_MCP_REPLIES");
+        Client::start(command).await
+    };
+    let mut holder = open_for_model("A", "").await;
     let mut script = user.client().await;
-    let mut guest = user
-        .open("B", "mcp-replies = 'text'\nmcp-tools = ['run_js']")
-        .await;
+    let mut guest = open_for_model("B", "mcp-tools = ['run_js']").await;
     assert_eq!(script.run("1 + 2", "s").await, 3);
     for client in [&mut holder, &mut guest] {
         let reply = client.call("run_js", json!({"code": "1 + 2"})).await;

@@ -29,7 +29,14 @@ impl User {
         self.0.path().join("mcp-v8")
     }
 
+    /// The program for a client that reads structured replies.
     fn program(&self) -> Command {
+        let mut command = self.without_settings();
+        command.env("MCP_V8_MCP_REPLIES", "structured");
+        command
+    }
+
+    fn without_settings(&self) -> Command {
         let mut command = program();
         command
             .env("XDG_DATA_HOME", self.0.path())

@@ -18,7 +18,7 @@ fn request(url: &str, method: &str, name: &str, mut params: Value, knows: bool) 
     });
     let body = json!({ "jsonrpc": "2.0", "id": 7, "method": method, "params": params });
     Client::new()
-        .post(format!("{url}/mcp"))
+        .post(format!("{url}/mcp?replies=structured"))
         .header("content-type", "application/json")
         .header("accept", "application/json, text/event-stream")
         .header("mcp-protocol-version", "2026-07-28")

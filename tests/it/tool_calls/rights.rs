@@ -125,7 +125,7 @@ async fn runs_tasks_and_searches_have_their_callers_role() {
 
         let params = json!({"name": "tools_search", "arguments": {"query": "inventory"}});
         let search = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params});
-        let (_, found) = shop.post_as(key, "/mcp", search).await;
+        let (_, found) = shop.post_as(key, "/mcp?replies=structured", search).await;
         assert_eq!(
             found["result"]["structuredContent"]["total"], matches,
             "{found}"

@@ -7,7 +7,7 @@ use crate::support::{Node, program, run};
 
 async fn mcp(shop: &Shop, method: &str, params: Value) -> Value {
     let message = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
-    shop.post("/mcp", message).await["result"].take()
+    shop.post("/mcp?replies=structured", message).await["result"].take()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -229,7 +229,7 @@ class Callers(ConnectionTest):
 class StdioClients(LocalTest):
     @contextlib.contextmanager
     def stdio_client(self, entry):
-        command = [program(), "--directory-path", self.directory / "data", "--allow-net", entry, "--mcp-replies", "text"]
+        command = [program(), "--directory-path", self.directory / "data", "--allow-net", entry]
         environment = {"HOME": str(self.directory), "MCP_V8_VERIFY_STATES": "false", "RUST_LOG": "error"}
         with subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
 

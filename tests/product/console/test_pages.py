@@ -17,7 +17,7 @@ class PageTest(ConsoleTest):
         self.click("Copy configuration")
         expect(page.locator(".toasts")).to_contain_text("Copied")
         server = json.loads(page.evaluate("navigator.clipboard.readText()"))["mcpServers"]["js"]
-        url = f"{self.system.url}/mcp?replies=text"
+        url = f"{self.system.url}/mcp"
         self.assertEqual(server, {"type": "http", "url": url, "headers": {"Authorization": "Bearer YOUR_KEY"}})
         self.check_accessibility()
 

@@ -14,8 +14,8 @@ from .client import REQUEST_TIMEOUT_SECS, Client, Task
 FAILING = "def ratio(a, b):\n    return a / b\nratio(1, 0)"
 
 
-def rpc(client, method, headers=None, **params):
-    return client.call("/mcp", {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}, headers=headers)["result"]
+def rpc(client, method, headers=None, path="/mcp", **params):
+    return client.call(path, {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}, headers=headers)["result"]
 
 
 def call_tool(client, name="run_python", **arguments):
@@ -81,8 +81,9 @@ class McpTest(fixtures.PythonTest):
         task = Task(self.alice, rpc(self.alice, "tools/call", headers, name="run_python", arguments=arguments, _meta=meta)["taskId"])
         task.decide(self.admin)
         self.assertEqual(task.result(), "pay")
-        created = call_tool(self.alice, "task_create", code="7 // 2", language="python")["structuredContent"]
-        self.assertEqual(Task(self.alice, created["task_id"]).result(), 3)
+        arguments = {"code": "7 // 2", "language": "python"}
+        created = rpc(self.alice, "tools/call", path="/mcp?replies=structured", name="task_create", arguments=arguments)
+        self.assertEqual(Task(self.alice, created["structuredContent"]["task_id"]).result(), 3)
 
     def test_access(self):
         viewer = Client(self.node.port, self.node.create_key(self.session, "--role=viewer"))

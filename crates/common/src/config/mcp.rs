@@ -21,10 +21,11 @@ pub struct McpConfig {
 }
 
 /// The form of tool results.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum McpReplies {
     /// Text, images and links, for a model.
+    #[default]
     Text,
     /// Also `structuredContent`, for a program.
     Structured,

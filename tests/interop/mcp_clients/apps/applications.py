@@ -15,7 +15,6 @@ from ..configured_nodes import PROGRAM
 from .model_apis import AnthropicMessages, GeminiContents, OpenAiResponses, OpenAiScripts
 
 MODEL_KEY = "made-up-key"
-MANUAL_FLAGS = ("--mcp-replies", "text")
 MANUAL_URL = "http://127.0.0.1:8080"
 CPU = {"x86_64": "x64", "aarch64": "arm64"}[os.uname().machine]
 
@@ -35,6 +34,9 @@ class App:
     executable: str
     # The arguments that continue the project's last conversation.
     resume: tuple[str, ...]
+    # The end of the manual's command for a stdio server, and its form with flags.
+    stdio_command = "-- mcp-v8"
+    stdio_command_with_flags = "-- mcp-v8 {}"
 
     def __init__(self, home):
         self.home = Path(home)
@@ -49,10 +51,10 @@ class App:
 
     def add_stdio_server(self, *further_flags):
         # A debug build would otherwise verify every state that it stores, which is slow.
-        self.add_stdio_server_with([*MANUAL_FLAGS, "--verify-states=false", *further_flags])
+        self.add_stdio_server_with(["--verify-states=false", *further_flags])
 
     def add_stdio_server_with(self, flags):
-        self._set_up(self.quote(MANUAL_FLAGS), self.quote(flags))
+        self._set_up(self.stdio_command, self.stdio_command_with_flags.format(self.quote(flags)))
 
     def add_http_server(self, cluster):
         self.environment["MCP_V8_TOKEN"] = cluster.key
@@ -145,6 +147,8 @@ class CodexInEditor(Codex):
 
 class GeminiCli(App):
     title = "Gemini CLI"
+    stdio_command = "js mcp-v8"
+    stdio_command_with_flags = "js mcp-v8 -- {}"
     command = "gemini"
     executable = ".bin/gemini"
     resume = ("--resume", "latest")
@@ -162,6 +166,8 @@ class GeminiCli(App):
 
 class Opencode(App):
     title = "opencode"
+    stdio_command = '["mcp-v8"]'
+    stdio_command_with_flags = '["mcp-v8", {}]'
     command = "opencode"
     executable = f"opencode-linux-{CPU}/bin/opencode"
     resume = ("--continue",)

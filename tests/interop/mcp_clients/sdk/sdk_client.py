@@ -31,7 +31,7 @@ def remote(url, key):
 
 
 def through_proxy(cluster):
-    return remote(f"{cluster.proxy.url}/mcp?replies=text", cluster.key)
+    return remote(f"{cluster.proxy.url}/mcp", cluster.key)
 
 
 def call(tool, **arguments):

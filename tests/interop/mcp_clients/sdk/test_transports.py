@@ -32,16 +32,17 @@ class Transports(unittest.TestCase):
                 self.assertNotIn("structuredContent", value | error)
 
     def test_text_replies_over_stdio(self):
-        self.check_text_replies(stdio("--mcp-replies=text"), SDK_1, SDK_2_MODERN)
+        self.check_text_replies(stdio(), SDK_1, SDK_2_MODERN)
 
     def test_text_replies_over_http(self):
-        self.check_text_replies(remote(f"{self.mcp_url}?replies=text", self.key), SDK_1, SDK_2, SDK_2_MODERN)
+        self.check_text_replies(remote(self.mcp_url, self.key), SDK_1, SDK_2, SDK_2_MODERN)
 
     def test_text_replies_over_sse(self):
-        self.check_text_replies(remote(f"{self.sse_url}?replies=text", self.key), SDK_1, SDK_2)
+        self.check_text_replies(remote(self.sse_url, self.key), SDK_1, SDK_2)
 
-    def test_default_replies_are_structured_and_have_notes(self):
-        for sdk, server in (SDK_1, remote(self.sse_url, self.key)), (SDK_2, stdio()), (SDK_2_MODERN, remote(self.mcp_url, self.key)):
+    def test_structured_replies_have_notes(self):
+        sse, http = (remote(f"{url}?replies=structured", self.key) for url in (self.sse_url, self.mcp_url))
+        for sdk, server in (SDK_1, sse), (SDK_2, stdio("--mcp-replies=structured")), (SDK_2_MODERN, http):
             session = f"s-{uuid.uuid4().hex}"
             with self.subTest(sdk), SdkClient(sdk, server, call("run_js", code="1 + 2", session=session)) as client:
                 [result] = client.results()
@@ -49,8 +50,8 @@ class Transports(unittest.TestCase):
                 self.assertEqual(result["structuredContent"]["notes"], [f"Session `{session}` is new."])
 
     def test_url_overrides_the_default_of_the_node(self):
-        node = self.enterContext(Node(PROGRAM, "--mcp-replies=text"))
-        for query, is_structured in ("", False), ("?replies=structured", True):
+        node = self.enterContext(Node(PROGRAM, "--mcp-replies=structured"))
+        for query, is_structured in ("", True), ("?replies=text", False):
             with self.subTest(query), SdkClient(SDK_1, {"url": f"{node.url}/mcp{query}"}, call("run_js", code="1 + 2")) as client:
                 [result] = client.results()
                 self.assertEqual("structuredContent" in result, is_structured)
@@ -63,9 +64,9 @@ class Transports(unittest.TestCase):
 
     def test_inspector(self):
         servers = {
-            "stdio": stdio("--mcp-replies=text"),
-            "http": remote(f"{self.mcp_url}?replies=text", self.key),
-            "sse": remote(f"{self.sse_url}?replies=text", self.key),
+            "stdio": stdio(),
+            "http": remote(self.mcp_url, self.key),
+            "sse": remote(self.sse_url, self.key),
         }
         for transport, server in servers.items():
             with self.subTest(transport):

@@ -66,7 +66,7 @@ class Waits(unittest.TestCase):
             self.assertIn(page.text, text_of(result))
 
     def create_task(self, code):
-        server = remote(f"{self.cluster.proxy.url}/mcp", self.cluster.key)
+        server = remote(f"{self.cluster.proxy.url}/mcp?replies=structured", self.cluster.key)
         with SdkClient(SDK_1, server, call("task_create", code=code, timeout_ms=100_000)) as client:
             [result] = client.results()
             return result["structuredContent"]["task_id"]

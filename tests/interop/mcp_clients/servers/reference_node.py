@@ -44,7 +44,7 @@ roots = ["${{privateDirectory}}", "{shared_directory}"]
 
 class Owner:
     def __init__(self, node, name):
-        self.url = f"{node.url}/mcp"
+        self.url = f"{node.url}/mcp?replies=structured"
         self.headers = {"Authorization": f"Bearer {node.create_key(name)}", "Content-Type": "application/json"}
 
     def call(self, tool, **arguments):

@@ -167,7 +167,7 @@ async fn mcp(person: &Person, method: &str, mut params: Value, capabilities: Val
         "io.modelcontextprotocol/clientCapabilities": capabilities,
     });
     let request = person
-        .request("POST /mcp")
+        .request("POST /mcp?replies=structured")
         .header("accept", "application/json, text/event-stream")
         .header("mcp-protocol-version", "2026-07-28")
         .header("mcp-method", method)

@@ -83,10 +83,10 @@ settings! {
     /// Clients send the whole tool list to their model in every conversation, so a shorter list saves tokens.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Listening")]
     mcp_tools: Vec<String>,
-    /// Reply to MCP tool calls with `text` only, or also with `structured` content [default: structured]
+    /// Reply to MCP tool calls with `text` only, or also with `structured` content [default: text]
     ///
-    /// Use `text` for a model's client: some show the model only `structuredContent` if a reply has it. Over HTTP,
-    /// `?replies=` in the URL overrides this setting.
+    /// Use `structured` for a program: some clients show their model only `structuredContent` if a reply has it. Over
+    /// HTTP, `?replies=` in the URL overrides this setting.
     #[arg(long, value_enum, value_name = "FORM", help_heading = "Listening", hide_possible_values = true)]
     mcp_replies: crate::config::McpReplies,
     /// Replace the instructions for MCP clients with this text, or with the contents of `@FILE`

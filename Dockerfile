@@ -41,12 +41,12 @@ COPY --from=build /src/licences /usr/share/doc/mcp-v8
 COPY --from=build /src/manual /usr/share/mcp-v8
 
 # The defaults are variables so that they still apply if the command is replaced, as in
-# `docker run IMAGE mcp-v8 --http-port 3000`. The container's network controls access to the port, so all host names
-# are allowed. The drain timeout is shorter than the 10 seconds after which `docker stop` kills the process.
+# `docker run IMAGE mcp-v8 --http-port 3000`. `container` tells the node that its default gateway is the host, which
+# needs no key. The drain timeout is shorter than the 10 seconds after which `docker stop` kills the process.
 ENV MCP_V8_HTTP_PORT=8080 \
     MCP_V8_BIND_HOST=0.0.0.0 \
-    MCP_V8_ALLOWED_HOSTS=* \
-    MCP_V8_DRAIN_TIMEOUT_SECS=8
+    MCP_V8_DRAIN_TIMEOUT_SECS=8 \
+    container=oci
 USER mcpuser
 EXPOSE 8080
 HEALTHCHECK --interval=10s --timeout=5s --start-period=20s --retries=3 CMD ["mcp-v8", "health"]

@@ -3,7 +3,7 @@
 #   docker compose -f docker-compose.cluster-stateless.yml up --build
 # Run admin commands on any node:
 #   docker compose -f docker-compose.cluster-stateless.yml exec n1 mcp-v8 admin status
-# Authentication is off, so the port is published on localhost only. Add docker-compose.auth.yml to require API keys.
+# Authentication is off, so the port is published on localhost only. Any other address needs docker-compose.auth.yml.
 # Settings go in .env, and files in config/. See docs/compose.md.
 x-node: &node
   image: "mcp-v8:${MCP_V8_IMAGE_TARGET:-latest}"
@@ -24,8 +24,9 @@ x-node: &node
     MCP_V8_STOP_DELAY_SECS: "${MCP_V8_STOP_DELAY_SECS:-2}"
     MCP_V8_DRAIN_TIMEOUT_SECS: "${MCP_V8_DRAIN_TIMEOUT_SECS:-30}"
     PROJECTS_PATH: /data/projects
-    # Repeats the image's default, which Compose 1 removes if a listed variable is unset.
-    MCP_V8_ALLOWED_HOSTS: "${MCP_V8_ALLOWED_HOSTS:-*}"
+    # Clients need no key under these names, while the port is published on a loopback address.
+    MCP_V8_ALLOWED_HOSTS: "${MCP_V8_ALLOWED_HOSTS:-balancer,n1,n2,n3,compute}"
+    MCP_V8_PUBLISHED_AT: "${MCP_V8_PUBLISH:-127.0.0.1:8080}"
     # HAProxy connects to the nodes with plain HTTP. An empty variable counts as unset.
     MCP_V8_TLS_CERT: ""
     MCP_V8_TLS_KEY: ""
@@ -111,6 +112,9 @@ services:
   balancer:
     image: haproxy:3.2
     command: ["haproxy", "-W", "-db", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]
+    environment:
+      # No client has a loopback address here. The nodes check where the port is published instead.
+      IN_COMPOSE: "true"
     volumes:
       - ./deploy/haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro
     ports:

@@ -15,7 +15,8 @@ services:
       MCP_V8_HTTP_PORT: "8080"
       MCP_V8_SSE_PORT: "8081"
       MCP_V8_BIND_HOST: 0.0.0.0
-      MCP_V8_ALLOWED_HOSTS: "*"
+      MCP_V8_ALLOWED_HOSTS: mcp-v8
+      MCP_V8_PUBLISHED_AT: "${MCP_V8_PUBLISH:-127.0.0.1:8080}"
       MCP_V8_DIRECTORY_PATH: /cache/data
       # Long enough for a debugger.
       MCP_V8_TIMEOUT_SECS: "600"

@@ -20,8 +20,9 @@ services:
       TMPDIR: /var/tmp
       MCP_V8_DRAIN_TIMEOUT_SECS: "${MCP_V8_DRAIN_TIMEOUT_SECS:-30}"
       PROJECTS_PATH: /data/projects
-      # Repeats the image's default, which Compose 1 removes if a listed variable is unset.
-      MCP_V8_ALLOWED_HOSTS: "${MCP_V8_ALLOWED_HOSTS:-*}"
+      # Clients need no key under these names, while the port is published on a loopback address.
+      MCP_V8_ALLOWED_HOSTS: "${MCP_V8_ALLOWED_HOSTS:-mcp-v8}"
+      MCP_V8_PUBLISHED_AT: "${MCP_V8_PUBLISH:-127.0.0.1:8080}"
       RUST_LOG: "${RUST_LOG:-info}"
     ports:
       - "${MCP_V8_PUBLISH:-127.0.0.1:8080}:8080"

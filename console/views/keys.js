@@ -39,7 +39,7 @@ export async function keysView(view) {
     const rest = matches.length > ROWS_MAX && h("p", "help", `${ROWS_MAX} of ${plural(matches.length, "key")}. Search to find the others.`);
     return h("div", "stack", table("Keys", COLUMNS, matches.slice(0, ROWS_MAX)), rest);
   });
-  const warning = view.me.proof === "anonymous" && notice("warn", withCode("Authentication is off, so anyone who can reach this node is an admin. Start it with `--auth keys` to require a key."));
+  const warning = view.me.proof === "anonymous" && notice("warn", withCode("Authentication is off, so local clients are admins without a key. Start the node with `--auth keys` to require one."));
   view.root.append(
     pageHeader("Keys", { actions: input }),
     h("div", "stack", warning, results),

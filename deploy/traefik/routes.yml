@@ -46,8 +46,6 @@ http:
         serversTransport: nodes
         healthCheck:
           path: /readyz
-          # Nodes accept this name without --allowed-hosts.
-          hostname: localhost
           interval: 500ms
           timeout: 3s
         servers:

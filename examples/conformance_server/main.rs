@@ -47,7 +47,7 @@ async fn main() -> anyhow::Result<()> {
     let shared = Arc::new(Shared::new(handler.clone()));
     let make = move || Fixtures::new(handler.clone(), Arc::clone(&shared));
     let routes = transport::streamable_router(make, options);
-    let router = api::protect(routes, &config.http, &access, None);
+    let router = api::protect(routes, &config, &access, None);
 
     let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
     println!("listening on http://{}/mcp", listener.local_addr()?);

@@ -18,6 +18,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::locality::{Locality, Stranger};
 use super::openapi::problems;
 use super::{Problem, dify, open_webui, public_url, revocable_body};
 
@@ -44,8 +45,12 @@ pub const HEALTH_PATHS: [&str; 3] = ["/livez", "/readyz", "/health"];
 pub const MCP_PATHS: [&str; 3] = ["/mcp", "/sse", "/message"];
 
 /// Authenticates the request and attaches the caller's identity to it.
-pub async fn check(State(access): State<Access>, mut request: Request, next: Next) -> Response {
-    if is_open(&access, request.uri()) {
+pub async fn check(
+    State((access, locality)): State<(Access, Locality)>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    if is_open(&access, &locality, &request) {
         return next.run(request).await;
     }
     dify::adopt_key(&mut request);
@@ -53,6 +58,11 @@ pub async fn check(State(access): State<Access>, mut request: Request, next: Nex
         Ok(known) => known,
         Err(denied) => return refuse(&access, request.uri(), request.headers(), &denied),
     };
+    if known.is_anonymous()
+        && let Err(stranger) = locality.check(&request)
+    {
+        return refuse_stranger(&request, &stranger);
+    }
     let caller = request.extensions().get::<Caller>().cloned();
     let caller = caller
         .unwrap_or_else(Caller::anonymous_admin)
@@ -68,7 +78,7 @@ pub async fn check(State(access): State<Access>, mut request: Request, next: Nex
     };
     // The credential's owner counts, so that an admin can still act on an owner who is at the limit.
     let permit = match access
-        .open_requests()
+        .open_requests(&known)
         .map(|permits| permits.try_acquire(&caller.owner))
     {
         Some(None) => return too_many_requests(request.uri()),
@@ -79,6 +89,40 @@ pub async fn check(State(access): State<Access>, mut request: Request, next: Nex
         Some(permit) => hold_until_sent(permit, response),
         None => response,
     }
+}
+
+/// Serves the console's files to strangers only if there is a credential with which they could sign in.
+pub async fn check_console(
+    State((access, locality)): State<(Access, Locality)>,
+    request: Request,
+    next: Next,
+) -> Response {
+    if !access.has_credentials()
+        && let Err(stranger) = locality.check(&request)
+    {
+        return refuse_stranger(&request, &stranger);
+    }
+    next.run(request).await
+}
+
+/// Refuses a request without a valid key on a node that serves only local clients that way.
+fn refuse_stranger(request: &Request, stranger: &Stranger) -> Response {
+    tracing::debug!(reason = %stranger, "authentication failed");
+    let usage = match dify::is_under_prefix(request.uri().path()) {
+        true => "send it as `X-Api-Key: KEY` (in Dify, set CODE_EXECUTION_API_KEY)",
+        false => "send it as `Authorization: Bearer KEY` (in the CLI, set MCP_V8_TOKEN)",
+    };
+    let detail = format!("a valid API key is required, because {stranger}");
+    let problem = Problem::new(ErrorCode::Unauthorized, detail).hint(format!(
+        "create one with `mcp-v8 key create NAME --role admin` on the server or in its container, and {usage}; \
+         or an operator can {}",
+        stranger.alternative()
+    ));
+    (
+        [(header::WWW_AUTHENTICATE, "Bearer")],
+        render_problem(request.uri(), problem),
+    )
+        .into_response()
 }
 
 /// Refuses a request over its owner's share, and closes the connection to free it for other owners.
@@ -157,13 +201,14 @@ async fn authorize_and_run(
     close_with_credential(access.clone(), known, on_expiry, response)
 }
 
-fn is_open(access: &Access, uri: &Uri) -> bool {
+fn is_open(access: &Access, locality: &Locality, request: &Request) -> bool {
+    let uri = request.uri();
     let path = uri.path();
     let is_health = HEALTH_PATHS.contains(&path) && uri.query().is_none_or(str::is_empty);
     is_health
         || path.starts_with(WELL_KNOWN)
-        || open_webui::PUBLIC_PATHS.contains(&path)
-        || (path == "/metrics" && access.metrics_are_open())
+        || (open_webui::PUBLIC_PATHS.contains(&path) && access.has_credentials())
+        || (path == "/metrics" && access.metrics_are_open() && locality.check_public(request).is_ok())
 }
 
 /// Applies `?owner=`, which selects the owner that the request acts on, and removes it so that no handler sees it.

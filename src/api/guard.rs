@@ -1,10 +1,9 @@
-//! `Host` and `Origin` checks that stop a web page from calling a server on the visitor's own machine or network.
+//! The `Origin` check, which stops a web page from calling a server of another origin, and CORS.
 //!
-//! A page can make a browser send requests to any address. The `Origin` header exposes such a request, unless the page
-//! has pointed its own domain at this server (DNS rebinding). In that case the `Host` header exposes it.
+//! A page that has pointed its own domain at this server (DNS rebinding) passes this check. It has no credentials,
+//! so `locality` refuses it.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 
 use axum::extract::{Request, State};
@@ -17,14 +16,9 @@ use common::error_code::ErrorCode;
 
 use super::{Problem, openapi};
 
-/// The allowed hosts and origins.
+/// The allowed origins.
 #[derive(Clone, Debug)]
 pub struct Guard {
-    hosts: Arc<[String]>,
-    any_host: bool,
-    /// Whether the server is bound to loopback, in which case only loopback addresses are implicitly allowed as the
-    /// host. Otherwise any IP address is allowed, because DNS rebinding requires a domain name.
-    loopback_only: bool,
     origins: Arc<[String]>,
     any_origin: bool,
     serves_tls: bool,
@@ -43,33 +37,10 @@ impl Guard {
                 .collect()
         };
         Self {
-            hosts: lower(&config.allowed_hosts),
-            any_host: config.allowed_hosts.iter().any(|host| host == "*"),
-            loopback_only: config.bind_host.is_loopback(),
             origins: lower(&config.allowed_origins),
             any_origin: config.allowed_origins.iter().any(|origin| origin == "*"),
             serves_tls: config.tls.is_some(),
         }
-    }
-
-    fn host_is_allowed(&self, host: &Authority) -> bool {
-        if self.any_host {
-            return true;
-        }
-        let name = host.host().trim_start_matches('[').trim_end_matches(']');
-        let name = name.to_ascii_lowercase();
-        if let Ok(address) = name.parse::<IpAddr>() {
-            if address.is_loopback() || !self.loopback_only {
-                return true;
-            }
-        } else if name == "localhost" {
-            return true;
-        }
-        let with_port = host.as_str().to_ascii_lowercase();
-        self.hosts.iter().any(|known| {
-            let known_name = known.trim_start_matches('[').trim_end_matches(']');
-            known_name == name || *known == with_port
-        })
     }
 
     fn origin_is_allowed(&self, origin: &str, host: &Authority) -> bool {
@@ -77,8 +48,7 @@ impl Guard {
             return true;
         }
         let origin = origin.to_ascii_lowercase();
-        // Same-origin requests are safe, because the host has already been checked. A plain port may be behind a TLS
-        // proxy, but a page that was loaded without TLS is never the origin of a TLS port.
+        // A plain port may be behind a TLS proxy, but a page without TLS is never the origin of a TLS port.
         let own = origin
             .split_once("://")
             .filter(|(scheme, _)| !self.serves_tls || *scheme == "https")
@@ -94,12 +64,6 @@ impl Guard {
             )
             .with_field(Some("host".into()))
         })?;
-        if !self.host_is_allowed(&host) {
-            let detail = format!("the host {host} is not allowed by this server");
-            return Err(Problem::new(ErrorCode::HostNotAllowed, detail)
-                .hint("an operator can add it with --allowed-hosts")
-                .with_field(Some("host".into())));
-        }
         let Some(origin) = request.headers().get(header::ORIGIN) else {
             return Ok(None);
         };
@@ -118,7 +82,7 @@ impl Guard {
 }
 
 /// The request's target host. HTTP/2 sends it in the URI, and HTTP/1 in the `Host` header.
-fn authority(request: &Request) -> Option<Authority> {
+pub(super) fn authority(request: &Request) -> Option<Authority> {
     if let Some(authority) = request.uri().authority() {
         return Some(authority.clone());
     }
@@ -131,7 +95,7 @@ fn authority(request: &Request) -> Option<Authority> {
     (!host.as_str().contains('@')).then_some(host)
 }
 
-/// Rejects requests with a disallowed host or origin. For allowed origins, answers CORS preflight requests and adds
+/// Rejects requests with an invalid host or a disallowed origin. For allowed origins, answers CORS preflight requests and adds
 /// the CORS response headers.
 pub async fn check(State(guard): State<Guard>, request: Request, next: Next) -> Response {
     if UNGUARDED.contains(&request.uri().path()) {
@@ -194,10 +158,8 @@ mod tests {
 
     use super::*;
 
-    fn guard(bind_host: &str, hosts: &[&str], origins: &[&str]) -> Guard {
+    fn guard(origins: &[&str]) -> Guard {
         Guard::new(&HttpConfig {
-            bind_host: bind_host.parse().expect("an address"),
-            allowed_hosts: hosts.iter().map(|&host| host.to_owned()).collect(),
             allowed_origins: origins.iter().map(|&origin| origin.to_owned()).collect(),
             ..HttpConfig::default()
         })
@@ -216,47 +178,8 @@ mod tests {
     }
 
     #[test]
-    fn loopback_allows_only_local_hosts() {
-        let guard = guard("127.0.0.1", &[], &[]);
-        for good in [
-            "localhost",
-            "LOCALHOST:8080",
-            "127.0.0.1:1",
-            "[::1]:80",
-            "127.0.0.2",
-        ] {
-            assert_eq!(code(&guard, good, None), 200, "{good}");
-        }
-        for bad in [
-            "evil.example",
-            "localhost.evil.example",
-            "192.168.1.4",
-            "evil@localhost:x",
-        ] {
-            assert_eq!(code(&guard, bad, None), 403, "{bad}");
-        }
-    }
-
-    #[test]
-    fn public_bind_allows_ips_and_listed_names() {
-        let guard = guard("0.0.0.0", &["api.example", "other.example:81"], &[]);
-        for good in [
-            "192.168.1.4:8080",
-            "[2001:db8::1]",
-            "localhost",
-            "API.example:9",
-            "other.example:81",
-        ] {
-            assert_eq!(code(&guard, good, None), 200, "{good}");
-        }
-        for bad in ["evil.example", "other.example:82", "other.example"] {
-            assert_eq!(code(&guard, bad, None), 403, "{bad}");
-        }
-    }
-
-    #[test]
-    fn wildcard_host_still_checks_origin() {
-        let guard = guard("0.0.0.0", &["*"], &[]);
+    fn allows_only_the_own_origin_by_default() {
+        let guard = guard(&[]);
         assert_eq!(code(&guard, "any.example", None), 200);
         assert_eq!(
             code(&guard, "any.example", Some("https://any.example")),
@@ -271,7 +194,7 @@ mod tests {
 
     #[test]
     fn allows_listed_origins() {
-        let listed = guard("127.0.0.1", &[], &["https://App.example/"]);
+        let listed = guard(&["https://App.example/"]);
         assert_eq!(
             code(&listed, "localhost:1", Some("https://app.example")),
             200
@@ -284,12 +207,12 @@ mod tests {
             code(&listed, "localhost:1", Some("http://localhost:2")),
             403
         );
-        assert_eq!(code(&guard("::1", &[], &["*"]), "[::1]", Some("null")), 200);
+        assert_eq!(code(&guard(&["*"]), "[::1]", Some("null")), 200);
     }
 
     #[test]
     fn rejects_missing_or_duplicate_host() {
-        let guard = guard("127.0.0.1", &[], &[]);
+        let guard = guard(&[]);
         let request = Request::builder()
             .uri("/")
             .body(Body::empty())

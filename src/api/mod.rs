@@ -2,7 +2,7 @@
 //!
 //! Each file defines its own routes; the router and the OpenAPI document are both generated from the handlers'
 //! annotations. `body` parses the body of `POST /api/exec`, `input` has the parsers that all routes share, `problem`
-//! renders errors, `guard` checks `Host` and `Origin`, and `access` authenticates the caller.
+//! renders errors, `guard` checks `Origin`, `access` authenticates the caller, and `locality` says who needs no key.
 //! The JSON types are in `wire`, shared with MCP. `open_webui` and `dify` serve the protocols of those products.
 
 mod about;
@@ -17,6 +17,7 @@ mod client_calls;
 mod cluster;
 mod code_tool;
 mod console;
+mod container;
 mod dify;
 mod disposition;
 mod events;
@@ -32,6 +33,7 @@ mod input;
 mod inspection;
 mod keys;
 mod live;
+mod locality;
 mod markdown;
 mod nodes;
 mod observe;
@@ -68,9 +70,10 @@ use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
 use common::audit::Audit;
-use common::config::HttpConfig;
+use common::config::Config;
 use common::error_code::ErrorCode;
 pub use guard::Guard;
+pub(crate) use locality::AdmittedByPeer;
 pub(crate) use ports::{Aborted, PortSocket};
 pub use problem::Problem;
 pub use proxy::PathPrefix;
@@ -124,10 +127,10 @@ pub fn router(services: Services, admin: survey::AdminHandle) -> Router {
 }
 
 /// Adds the middleware that every request passes through: request ids and metrics, audit logging, panic recovery, host
-/// and origin checks, authentication, and the 404 fallback. Also adds the console, which needs no authentication.
+/// and origin checks, authentication, and the 404 fallback. Also adds the console, whose files need no key.
 pub fn protect(
     routes: Router,
-    config: &HttpConfig,
+    config: &Config,
     access: &Access,
     audit: Option<Audit>,
 ) -> Router {
@@ -137,18 +140,22 @@ pub fn protect(
     } else {
         routes
     };
+    let policy = (access.clone(), locality::Locality::new(config));
     let authenticated = routes
         .fallback(no_route)
-        .layer(from_fn_with_state(access.clone(), access::check))
+        .layer(from_fn_with_state(policy.clone(), access::check))
         // Outside authentication, which reads the parameter `owner`.
         .layer(from_fn(input::require_utf8_url))
         .layer(Extension(access.clone()));
-    let all = match config.serves_console {
-        true => console::with_redirect(authenticated).merge(console::router()),
+    let all = match config.http.serves_console {
+        true => {
+            let check = from_fn_with_state(policy, access::check_console);
+            console::with_redirect(authenticated).merge(console::router().route_layer(check))
+        }
         false => authenticated,
     };
     let guarded = all
-        .layer(from_fn_with_state(Guard::new(config), guard::check))
+        .layer(from_fn_with_state(Guard::new(&config.http), guard::check))
         .layer(CatchPanicLayer::custom(panicked));
     let written = match audit {
         Some(audit) => guarded.layer(from_fn_with_state(audit, audit::record_request)),

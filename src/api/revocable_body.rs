@@ -18,7 +18,7 @@ struct RevocableBody {
 
 /// Makes reads of `body` fail once the caller's key is revoked.
 pub fn wrap(body: Body, access: &Access, known: &AuthenticatedCaller) -> Body {
-    if !access.is_on() || body.is_end_stream() {
+    if known.is_anonymous() || body.is_end_stream() {
         return body;
     }
     let access = access.clone();

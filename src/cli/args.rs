@@ -26,7 +26,7 @@ Examples:
   Serve MCP over stdio, which is how a desktop client starts it:
     mcp-v8
   Accept requests from other machines, under the host name that they use:
-    mcp-v8 --http-port 8080 --bind-host 0.0.0.0 --allowed-hosts js.example.com
+    mcp-v8 --http-port 8080 --bind-host 0.0.0.0 --auth keys
   Set limits in a configuration file or with environment variables:
     printf 'timeout-secs = 5\\nheap-mb = 32\\n' > mcp-v8.toml && mcp-v8 --config mcp-v8.toml
     MCP_V8_HTTP_PORT=8080 MCP_V8_TIMEOUT_SECS=5 mcp-v8

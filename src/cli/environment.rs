@@ -8,7 +8,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 
 /// Pairs of a flag and an alias variable, which applies when the flag's `MCP_V8_…` variable is not set.
-const ALIASES: [(&str, &str); 8] = [
+const ALIASES: [(&str, &str); 9] = [
     ("http-port", "PORT"),
     ("directory-path", "STATE_PATH"),
     ("directory-path", "MCP_V8_HEAP_DIR"),
@@ -17,6 +17,7 @@ const ALIASES: [(&str, &str); 8] = [
     ("timeout-secs", "MCP_V8_EXECUTION_TIMEOUT"),
     ("heap-mb", "MCP_V8_HEAP_MEMORY_MAX"),
     ("jwt-secret", "JWT_SECRET"),
+    ("jwks-url", "JWKS_URL"),
 ];
 /// The variable with the API key or token that client commands send to the server.
 pub const TOKEN: &str = "MCP_V8_TOKEN";

@@ -18,8 +18,8 @@ use super::{Exit, terminal};
 
 /// Create, list and revoke API keys.
 ///
-/// A server started with --auth keys accepts a key as `Authorization: Bearer KEY`. Commands that have a --url flag send
-/// the key in MCP_V8_TOKEN.
+/// Unless it runs with --auth tokens alone, a server accepts a key as `Authorization: Bearer KEY`. Commands that
+/// have a --url flag send the key in MCP_V8_TOKEN.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:

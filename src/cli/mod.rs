@@ -190,12 +190,6 @@ fn serve(mut args: ServeArgs, port_is_anybodys: bool) -> ExitCode {
             }
         };
         environment::warn_of_unknown_variables();
-        if !config.access.is_on() && std::env::var_os("JWKS_URL").is_some_and(|url| !url.is_empty())
-        {
-            tracing::warn!(
-                "ignoring JWKS_URL, so authentication is off: set --jwks-url or MCP_V8_JWKS_URL"
-            );
-        }
         if port_is_ignored {
             tracing::warn!(
                 "ignoring PORT because an MCP client is writing to standard input: pass --http-port to serve HTTP \
@@ -222,7 +216,12 @@ fn config(args: ServeArgs) -> Result<Config, common::config::Error> {
         .as_deref()
         .map(Settings::from_file)
         .transpose()?;
-    let settings = args.settings.or(file.unwrap_or_default());
+    let mut settings = args.settings.or(file.unwrap_or_default());
+    // Without a port there is nobody to authenticate, so an inherited JWKS_URL is meant for another program.
+    let has_port = settings.http_port.or(settings.sse_port).is_some();
+    if !has_port && settings.auth.is_none() && settings.oauth_audience.is_none() {
+        settings.jwks_url = None;
+    }
     let server_files = settings.mcp_servers.clone().unwrap_or_default();
     let mut config = Config::new(settings, &Machine::read())?;
     if let Some(commands) = &mut config.commands {

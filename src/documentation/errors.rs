@@ -78,7 +78,7 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::Unavailable => {
             "Retry shortly; if the error persists, check the node's log and `mcp-v8 admin status`."
         }
-        ErrorCode::HostNotAllowed => "Add the name to `--allowed-hosts`.",
+        ErrorCode::HostNotAllowed => "Send one valid `Host` header.",
         ErrorCode::OriginNotAllowed => "Add the origin to `--allowed-origins`.",
         ErrorCode::Internal => "Search the node's log for the request id.",
         ErrorCode::ScriptError => "See `message`, `line` and `stack`.",

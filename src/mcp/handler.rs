@@ -334,7 +334,7 @@ impl ServerHandler for McpHandler {
             .get_info()
             .with_instructions(self.shared.instructions(&self.caller(&context)));
         // The instructions depend on the caller's permissions.
-        let scope = if self.shared.services.access.is_on() {
+        let scope = if self.shared.services.access.has_credentials() {
             CacheScope::Private
         } else {
             CacheScope::Public

@@ -19,8 +19,9 @@ pub(super) struct RequestCredential(Option<(Access, AuthenticatedCaller)>);
 
 impl RequestCredential {
     pub fn of(access: &Access, context: &RequestContext<RoleServer>) -> Self {
-        let parts = context.extensions.get::<Parts>().filter(|_| access.is_on());
+        let parts = context.extensions.get::<Parts>();
         let known = parts.and_then(|parts| parts.extensions.get::<AuthenticatedCaller>());
+        let known = known.filter(|known| !known.is_anonymous());
         Self(known.map(|known| (access.clone(), known.clone())))
     }
 

@@ -26,7 +26,7 @@ pub async fn with_temporary_node<T>(
     let node = node.context("the node stopped during startup")?;
     let services = node.services.clone();
     let routes = api::router(services.clone(), crate::grpc::admin(&services));
-    let routes = api::protect(routes, &services.config.http, &services.access, None);
+    let routes = api::protect(routes, &services.config, &services.access, None);
     let work = async {
         let ready = tokio::time::timeout(READY_TIMEOUT, services.ready.ok()).await;
         ready.context("the local node did not become ready")?;

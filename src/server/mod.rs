@@ -116,7 +116,7 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
         let routes = api::router(services.clone(), crate::grpc::admin(services)).merge(mcp);
         api::protect(
             routes,
-            &services.config.http,
+            &services.config,
             &services.access,
             services.audit.clone(),
         )
@@ -262,16 +262,17 @@ fn log_console_address(scheme: &str, address: SocketAddr, public_url: Option<&st
     }
 }
 
-/// Logs the authentication mode, and warns if a non-loopback address is served without authentication.
+/// Logs who needs credentials.
 fn log_auth_mode(config: &Config) {
     let (access, http) = (&config.access, &config.http);
     let is_served = !http.is_off() && !http.bind_host.is_loopback();
     match (&access.tokens, access.is_on()) {
-        (_, false) if is_served => tracing::warn!(
-            address = %http.bind_host,
-            "authentication is off: ANYONE who can reach this address can run code and read all stored data. \
-             Use --auth keys to require API keys"
-        ),
+        (_, false) if access.allow_anonymous => {
+            tracing::info!("--allow-anonymous is set: every client that can connect is an admin");
+        }
+        (_, false) if is_served => {
+            tracing::info!("clients on other machines need an API key (`mcp-v8 key create`)");
+        }
         (_, false) => {}
         (Some(tokens), true) => tracing::info!(
             keys = access.keys,

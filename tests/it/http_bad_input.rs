@@ -180,16 +180,16 @@ async fn hosts_and_origins() {
     ])
     .await;
     for (header, value, code) in [
-        ("host", "evil.example.com", Some("host_not_allowed")),
-        ("host", "10.0.0.1", Some("host_not_allowed")),
+        ("host", "evil.example.com", Some((401, "unauthorized"))),
+        ("host", "10.0.0.1", Some((401, "unauthorized"))),
         ("host", "js.example.com", None),
         ("host", "localhost:1", None),
         (
             "origin",
             "https://evil.example.com",
-            Some("origin_not_allowed"),
+            Some((403, "origin_not_allowed")),
         ),
-        ("origin", "null", Some("origin_not_allowed")),
+        ("origin", "null", Some((403, "origin_not_allowed"))),
         ("origin", "https://app.example.com", None),
         ("origin", server.url("").as_str(), None),
     ] {
@@ -201,11 +201,11 @@ async fn hosts_and_origins() {
             .expect("a response");
         match code {
             None => assert_eq!(response.status(), 200, "{header}: {value}"),
-            Some(code) => {
+            Some((expected, code)) => {
                 let (status, problem) = problem(response).await;
                 assert_eq!(
                     (status, &problem["code"]),
-                    (403, &json!(code)),
+                    (expected, &json!(code)),
                     "{header}: {value}"
                 );
             }

@@ -91,6 +91,9 @@ impl Gate {
             if !secret.accepts(token) {
                 return Err(Refusal::WrongToken);
             }
+        } else if is_forwarded(headers) {
+            // A port without a secret relies on who can connect, and a proxy connects for anyone.
+            return Err(Refusal::NoToken);
         }
         let rule = rule(path);
         if rule == Rule::Open {
@@ -132,6 +135,16 @@ impl Gate {
         }
         Ok(Caller { node: from })
     }
+}
+
+/// Whether a proxy has marked a request as another client's. `X-Forwarded-Prefix` describes only the path.
+pub fn is_forwarded(headers: &HeaderMap) -> bool {
+    headers.keys().any(|name| match name.as_str() {
+        "forwarded" | "via" | "x-forwarded" | "x-real-ip" | "x-client-ip" | "true-client-ip"
+        | "cf-connecting-ip" | "x-original-forwarded-for" | "x-envoy-external-address" => true,
+        "x-forwarded-prefix" => false,
+        name => name.starts_with("x-forwarded-"),
+    })
 }
 
 fn rule(path: &str) -> Rule {

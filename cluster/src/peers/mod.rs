@@ -26,7 +26,7 @@ use tonic::transport::Channel;
 
 pub use self::channel::{AddressError, PeerChannel, Purpose};
 pub use self::delivery::may_have_taken_effect;
-pub use self::gate::{Caller, Gate, GatedService};
+pub use self::gate::{Caller, Gate, GatedService, is_forwarded};
 pub use self::identity::Identity;
 pub use self::limits::MESSAGE_BYTES_MAX;
 pub use self::listen::{ListenError, LocalSocket, listen};

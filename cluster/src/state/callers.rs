@@ -51,6 +51,11 @@ impl CallerKeys {
         self.by_hash.get(hash)
     }
 
+    /// Whether no key exists.
+    pub fn is_empty(&self) -> bool {
+        self.by_hash.is_empty()
+    }
+
     /// The owners that have a key, except `admin`.
     pub fn owners(&self) -> &BTreeSet<String> {
         &self.owners

@@ -304,13 +304,11 @@ impl Agents {
         self.0.parts.cluster.state()
     }
 
-    /// Applies the rule for secrets. It cannot be checked at startup, because nodes ran with these keys before.
+    /// Applies the rule for secrets. Not at startup, because a model's key in the environment may be for other programs.
     fn require_protected(&self) -> Result<(), Error> {
-        let Config { access, http, .. } = &*self.0.config;
-        let is_local = http.is_off() || http.bind_host.is_loopback();
-        match is_local || access.is_on() || access.allow_anonymous {
-            true => Ok(()),
-            false => Err(Error::OpenToAll),
+        match self.0.config.is_exposed() {
+            true => Err(Error::OpenToAll),
+            false => Ok(()),
         }
     }
 

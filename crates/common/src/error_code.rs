@@ -89,7 +89,7 @@ codes! {
     Draining: "draining", 503, -32603, "The node is draining";
     /// No worker process could be started, stored data is on unreachable nodes, or a run could not record its idempotency key; nothing was changed.
     Unavailable: "unavailable", 503, -32603, "A worker process or stored data is unavailable";
-    /// The `Host` header is not an allowed host.
+    /// The `Host` header is missing, repeated or invalid.
     HostNotAllowed: "host_not_allowed", 403, -32603, "Host not allowed";
     /// The `Origin` header is not an allowed origin.
     OriginNotAllowed: "origin_not_allowed", 403, -32603, "Origin not allowed";

@@ -125,7 +125,7 @@ impl Services {
             cluster: self.cluster.clone(),
             engines: self.engines.clone(),
             executions: self.executions.clone(),
-            role: if self.access.is_on() {
+            role: if self.access.has_credentials() {
                 Role::User
             } else {
                 Role::Admin

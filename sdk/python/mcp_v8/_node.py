@@ -39,7 +39,7 @@ class LocalNode:
         self._flags = {name.replace("_", "-"): _flag_value(value) for name, value in settings.items() if value is not None}
         path = self._flags.pop("directory-path", None)
         # Variables that are meant for a shared server could open further ports.
-        inherited = {name: value for name, value in os.environ.items() if not name.startswith("MCP_V8_")}
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith("MCP_V8_") and name != "JWKS_URL"}
         self._env = {**inherited, "RUST_LOG": "warn", **env}
         self._cwd = Path.cwd()
         self._options = _comparable_options(self._program, self._flags, env)

@@ -8,7 +8,7 @@ spec:
     - name: node
       image: localhost/mcp-v8:new
       imagePullPolicy: Never
-      args: [mcp-v8, --http-port=8080, --bind-host=0.0.0.0, --allowed-hosts=*, --directory-path=/tmp/data, --verify-states=false]
+      args: [mcp-v8, --http-port=8080, --bind-host=0.0.0.0, --allow-anonymous, --directory-path=/tmp/data, --verify-states=false]
       readinessProbe: {httpGet: {path: /readyz, port: 8080}, periodSeconds: 2, timeoutSeconds: 3}
       resources: {limits: {cpu: 100m, memory: 512Mi}}
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}

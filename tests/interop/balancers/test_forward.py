@@ -18,7 +18,7 @@ until (: </dev/tcp/127.0.0.1/8000) 2>/dev/null; do sleep 0.1; done"""
 class ForwardTest(unittest.TestCase):
     def test_websockets_pass(self) -> None:
         program = os.environ["PROGRAM"]
-        node = self.enterContext(Node(program, "--allow-commands", environment={"PATH": os.environ["PATH"]}))
+        node = self.enterContext(Node(program, "--allow-commands", "--allow-anonymous", environment={"PATH": os.environ["PATH"]}))
         start = [program, "exec", "--url", node.url, "--session=app", "--language=bash", "--keep-processes", SERVER]
         subprocess.run(start, check=True, timeout=TIMEOUT_SECS)
         backends = dict.fromkeys(["n1", "n2", "n3"], Ports(node.port, node.port))

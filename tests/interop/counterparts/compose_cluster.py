@@ -31,8 +31,7 @@ def compose_cluster(variables: Mapping[str, str], tables: str = "") -> Iterator[
     with RuntimeServer() as packages:
         packages.add_to_index(index_fixture())
         cluster = Cluster(os.environ["PROGRAM"], "--config=../config.toml", environment={"MCP_V8_AUTH": "keys", **variables})
-        # The image sets `allowed-hosts`.
-        config = f'allowed-hosts = ["*"]\nnpm-registry = "{packages.registry_url}"\n{tables}\n{packages.python_table()}'
+        config = f'npm-registry = "{packages.registry_url}"\n{tables}\n{packages.python_table()}'
         (cluster.directory / "config.toml").write_text(config)
         addresses = {f"{node.name}:8080": node.address for node in cluster.nodes}
         balancer = cluster.directory / "haproxy.cfg"

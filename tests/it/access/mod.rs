@@ -24,6 +24,7 @@ pub mod released;
 mod revocation;
 mod routes;
 mod session_search;
+mod strangers;
 mod strict_audit;
 mod table;
 mod templates;

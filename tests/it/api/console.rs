@@ -85,7 +85,7 @@ async fn static_files_need_no_key() {
         assert_eq!(missing["code"], "not_found", "{path}");
     }
     let foreign = get(&server, "/ui/", &[("host", "other.example")]).await;
-    assert_eq!(problem(foreign).await["code"], "host_not_allowed");
+    assert_eq!(problem(foreign).await["code"], "unauthorized");
 }
 
 #[tokio::test]

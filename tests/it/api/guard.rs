@@ -18,8 +18,8 @@ async fn send(server: &Node, path: &str, headers: &[(&str, &str)]) -> Response {
 async fn rejects_foreign_hosts_and_origins() {
     let server = Node::start(&[]).await;
     let reply = send(&server, "/api/executions", &[("host", "evil.example")]).await;
-    assert_eq!(reply.status(), 403);
-    assert_eq!(problem(reply).await["code"], "host_not_allowed");
+    assert_eq!(reply.status(), 401);
+    assert_eq!(problem(reply).await["code"], "unauthorized");
     let reply = send(
         &server,
         "/api/executions",

@@ -172,15 +172,9 @@ pub enum Error {
         /// The configured value.
         given: String,
     },
-    /// Unauthenticated remote callers could run code that uses the operator's secrets.
-    #[error(
-        "this server has secrets that code may use and listens on {address} without authentication: set --auth keys to \
-         require an API key, or --allow-anonymous to accept the risk"
-    )]
-    SecretsForAll {
-        /// The listening address.
-        address: std::net::IpAddr,
-    },
+    /// The node would be open to strangers.
+    #[error(transparent)]
+    Exposure(#[from] super::ExposureError),
     /// An invalid `[agents]` table.
     #[error(transparent)]
     Agents(#[from] super::AgentsError),

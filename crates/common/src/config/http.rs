@@ -16,7 +16,7 @@ pub struct HttpConfig {
     pub sse_port: Option<u16>,
     /// The certificate with which both ports serve TLS, or `None` for plain HTTP.
     pub tls: Option<HttpTlsFiles>,
-    /// Names accepted in the `Host` header in addition to loopback names; `*` allows all.
+    /// Names accepted in the `Host` header of a request without credentials, in addition to loopback names; `*` allows all.
     pub allowed_hosts: Vec<String>,
     /// Accepted browser origins; `*` allows all. If the list is empty, only same-origin requests and requests without
     /// an `Origin` header are served.

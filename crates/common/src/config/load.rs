@@ -37,16 +37,6 @@ impl Config {
             secret.is_for_mcp_server = tools.uses_secret(name);
         }
         let net = NetConfig::new(&settings)?;
-        let is_for_all = !access.is_on() && !http.is_off() && !http.bind_host.is_loopback();
-        if is_for_all && !net.secrets.is_empty() && !access.allow_anonymous {
-            return Err(Error::SecretsForAll {
-                address: http.bind_host,
-            });
-        }
-        if is_for_all && !tools.servers.is_empty() && !access.allow_anonymous {
-            let address = http.bind_host;
-            return Err(super::ToolsError::OpenToAll { address }.into());
-        }
         let drain = Range("drain-timeout-secs", 0, DAY, "seconds")
             .check(settings.drain_timeout_secs.unwrap_or(25))?;
         let delay = Range("stop-delay-secs", 0, 3600, "seconds")
@@ -85,6 +75,7 @@ impl Config {
             log_format: settings.log_format.unwrap_or_default(),
             traces: TracesConfig::new(&settings)?,
         };
+        config.check_exposure()?;
         config.client_access = Arc::new(super::ClientAccess::new(&settings, &config));
         Ok(config)
     }

@@ -49,6 +49,7 @@ use std::time::Duration;
 pub use agents::{AgentsConfig, AgentsError, ProjectEnvironment};
 pub use auth::access::{AccessConfig, AuditConfig, AuthMethod};
 pub use auth::credentials::{CredentialSource, CredentialsError};
+pub use auth::exposure::ExposureError;
 pub use auth::quotas::{OwnerQuota, QuotasConfig, QuotasError};
 pub use auth::tokens::TokensConfig;
 pub use auth::tokens_error::TokensError;

@@ -1,4 +1,5 @@
-//! Authenticates callers by API key or signed token. With authentication off, every caller is the anonymous admin.
+//! Authenticates callers by API key or signed token. With authentication off, a caller without a valid key is the
+//! anonymous admin, and the front end decides whether to serve it.
 
 mod denied;
 mod expiry;
@@ -37,6 +38,7 @@ pub const OPEN_REQUESTS_MAX: usize = 8192;
 pub struct Access(Arc<Inner>);
 
 struct Inner {
+    is_on: bool,
     /// `None` if keys are not accepted.
     keys: Option<watch::Receiver<Arc<CallerKeys>>>,
     leader_keys: Arc<LeaderKeys>,
@@ -53,7 +55,7 @@ struct Inner {
 /// How a caller authenticated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CredentialKind {
-    /// Authentication is off.
+    /// Authentication is off, and the request has no valid key.
     Nothing,
     /// With the key that has this hash.
     Key(KeyHash),
@@ -83,6 +85,13 @@ pub struct AuthenticatedCaller {
     pub expires_at: Option<SystemTime>,
 }
 
+impl AuthenticatedCaller {
+    /// Whether the caller has shown no valid credential.
+    pub fn is_anonymous(&self) -> bool {
+        self.proof == CredentialKind::Nothing
+    }
+}
+
 impl Access {
     /// Creates the authenticator, which reads keys from this node's copy of the cluster state.
     ///
@@ -91,11 +100,12 @@ impl Access {
     pub fn new(config: &AccessConfig, cluster: &Cluster) -> Result<Self, StartError> {
         let tokens = config.tokens.as_ref();
         let leader_keys = Arc::new(LeaderKeys::new(cluster.clone()));
-        let refresher = config
-            .keys
+        let accepts_keys = config.keys || !config.is_on();
+        let refresher = accepts_keys
             .then(|| erased::spawn(Arc::clone(&leader_keys).refresh_while_full()));
         Ok(Self(Arc::new(Inner {
-            keys: config.keys.then(|| cluster.state().watch_keys()),
+            is_on: config.is_on(),
+            keys: accepts_keys.then(|| cluster.state().watch_keys()),
             leader_keys,
             _refresher: refresher.map(AbortOnDropHandle::new),
             open_requests: FairSemaphore::new(open_requests_max()),
@@ -112,12 +122,18 @@ impl Access {
 
     /// Whether authentication is required.
     pub fn is_on(&self) -> bool {
-        self.0.keys.is_some() || self.0.tokens.is_some()
+        self.0.is_on
     }
 
-    /// The permits for open HTTP requests, or `None` if authentication is off and there is only one owner.
-    pub fn open_requests(&self) -> Option<&FairSemaphore> {
-        self.is_on().then_some(&self.0.open_requests)
+    /// Whether some callers can have credentials: authentication is required, or a key exists.
+    pub fn has_credentials(&self) -> bool {
+        let keys = self.0.keys.as_ref();
+        self.is_on() || keys.is_some_and(|keys| !keys.borrow().is_empty())
+    }
+
+    /// The permits for a caller's open HTTP requests, or `None` for the anonymous admin.
+    pub fn open_requests(&self, known: &AuthenticatedCaller) -> Option<&FairSemaphore> {
+        (!known.is_anonymous()).then_some(&self.0.open_requests)
     }
 
     /// The OAuth issuer from which clients can obtain tokens, if one is configured.
@@ -151,13 +167,18 @@ impl Access {
     /// Authentication is required and the credential is missing, malformed, invalid or cannot be verified.
     #[boxed]
     pub async fn identify(&self, headers: &HeaderMap) -> Result<AuthenticatedCaller, Denied> {
-        if !self.is_on() {
-            return Ok(AuthenticatedCaller {
+        match self.verify(headers).await {
+            // Some clients always send a credential, as Dify does.
+            Err(_) if !self.is_on() => Ok(AuthenticatedCaller {
                 identity: Identity::default(),
                 proof: CredentialKind::Nothing,
                 expires_at: None,
-            });
+            }),
+            verified => verified,
         }
+    }
+
+    async fn verify(&self, headers: &HeaderMap) -> Result<AuthenticatedCaller, Denied> {
         let shown = bearer(headers)?;
         match (Key::parse(shown), &self.0.keys, &self.0.tokens) {
             (Some(key), Some(keys), _) => {

@@ -103,7 +103,7 @@ function watchdogConfig(command: NodeCommand, directory: string | undefined): Wa
   const secret = randomBytes(32).toString("hex");
   const flags = { "directory-path": directory ?? `${scratch}/data`, ...command.flags };
   // Variables that are meant for a shared server could open further ports.
-  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("MCP_V8_"));
+  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("MCP_V8_") && name !== "JWKS_URL");
   return {
     command: [command.program, ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)],
     env: { ...Object.fromEntries(inherited), RUST_LOG: "warn", ...command.env, JWT_SECRET: secret },

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::ConnectInfo;
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::http::{Request, StatusCode};
 use axum::response::{IntoResponse as _, Response};
@@ -15,6 +15,7 @@ use rmcp::model::ErrorData;
 use runs::client_calls::{ClientCalls, Locator, SseReceipt, SseReceiver};
 use tower::ServiceExt as _;
 
+use crate::api::AdmittedByPeer;
 use crate::mcp::transport::TransportOptions;
 use crate::mcp::transport::envelope::{error_reply, read_utf8_body};
 
@@ -69,6 +70,10 @@ async fn receive(routes: Router, message: SseMessage) -> Option<SseReceipt> {
     let mut request = Request::post(message.uri);
     for (name, value) in message.headers {
         request = request.header(name, value);
+    }
+    // A key that this node does not know must not turn into anonymous access.
+    if request.headers_ref().is_some_and(|headers| !headers.contains_key(AUTHORIZATION)) {
+        request = request.extension(AdmittedByPeer);
     }
     if let Ok(peer) = message.peer.parse::<SocketAddr>() {
         request = request.extension(ConnectInfo(peer));

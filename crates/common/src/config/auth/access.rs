@@ -1,5 +1,6 @@
 //! Settings for authentication and the audit log.
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
@@ -11,7 +12,7 @@ use crate::config::{Error, QuotasConfig, Settings, TokensConfig, TokensError};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum AuthMethod {
-    /// No authentication.
+    /// Serve local clients without credentials.
     Off,
     /// An API key registered in the cluster.
     Keys,
@@ -22,7 +23,7 @@ pub enum AuthMethod {
 /// Authentication, quotas and the audit log.
 #[derive(Clone, Debug, Default)]
 pub struct AccessConfig {
-    /// Whether API keys are accepted.
+    /// Whether `--auth` lists API keys. They are also accepted if it lists no method.
     pub keys: bool,
     /// Token validation, if tokens are accepted.
     pub tokens: Option<TokensConfig>,
@@ -30,8 +31,10 @@ pub struct AccessConfig {
     pub public_url: Option<String>,
     /// Whether the node itself serves TLS, which determines its URL if there is no proxy.
     pub serves_tls: bool,
-    /// Whether the operator explicitly allows unauthenticated access, even where it exposes secrets.
+    /// Whether other machines may use the node without credentials, whatever it gives code access to.
     pub allow_anonymous: bool,
+    /// Where the container engine publishes the port, as `[ADDRESS:]PORT`.
+    pub published_at: Option<String>,
     /// Whether `/metrics` is served without authentication.
     pub metrics_open: bool,
     /// Per-owner quotas.
@@ -107,6 +110,7 @@ impl AccessConfig {
             public_url: public_url(settings)?
                 .map(|url| url.as_str().trim_end_matches('/').to_owned()),
             allow_anonymous: settings.allow_anonymous.unwrap_or(false),
+            published_at: settings.published_at.clone(),
             metrics_open: settings.metrics_open.unwrap_or(false),
             quotas: QuotasConfig::new(settings)?,
             audit: settings.audit_log.clone().map(|file| AuditConfig {
@@ -120,6 +124,14 @@ impl AccessConfig {
     /// Whether authentication is required.
     pub fn is_on(&self) -> bool {
         self.keys || self.tokens.is_some()
+    }
+
+    /// Whether only the container's host and the containers on its network can connect.
+    pub fn is_published_on_loopback(&self) -> bool {
+        let published = self.published_at.as_deref();
+        let host = published.and_then(|published| published.rsplit_once(':'));
+        host.and_then(|(host, _)| host.trim_matches(['[', ']']).parse::<IpAddr>().ok())
+            .is_some_and(|address| address.is_loopback())
     }
 }
 
@@ -192,6 +204,20 @@ mod tests {
             "https://a/#b",
         ] {
             assert!(parse(invalid).is_err(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn only_an_explicit_loopback_address_counts_as_a_private_port() {
+        let is_private = |given: &str| {
+            let config = of(|settings| settings.published_at = Some(given.to_owned()));
+            config.expect("valid settings").is_published_on_loopback()
+        };
+        for given in ["127.0.0.1:8080", "127.0.0.2:", "[::1]:8080", "::1:8080"] {
+            assert!(is_private(given), "{given}");
+        }
+        for given in ["8080", ":8080", "0.0.0.0:8080", "[::]:8080", "192.0.2.1:80"] {
+            assert!(!is_private(given), "{given}");
         }
     }
 

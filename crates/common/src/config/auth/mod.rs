@@ -2,6 +2,7 @@
 
 pub(super) mod access;
 pub(super) mod credentials;
+pub(super) mod exposure;
 pub(super) mod quotas;
 pub(super) mod tokens;
 pub(super) mod tokens_error;

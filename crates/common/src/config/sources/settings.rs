@@ -61,9 +61,10 @@ settings! {
     /// Read the private key of --tls-cert from this PEM file
     #[arg(long, value_name = "FILE", help_heading = "Listening")]
     tls_key: PathBuf,
-    /// Accept these names in the Host header in addition to loopback names, comma-separated; * allows all
+    /// Serve requests without a key under these host names in addition to loopback names, comma-separated; * allows all
     ///
-    /// This prevents DNS rebinding, in which a web page points its own domain name at this server.
+    /// The check prevents DNS rebinding, in which a web page points its own domain name at this server. A request with
+    /// a valid key or token may use any name.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Listening")]
     allowed_hosts: Vec<String>,
     /// Accept browser requests from these origins, such as `https://app.example.com`, comma-separated; * allows all
@@ -109,8 +110,8 @@ settings! {
     /// Authenticate callers with these methods, comma-separated: off, keys, tokens
     /// [default: tokens if JWT_SECRET, --oauth-issuer or --jwks-url is set, otherwise off]
     ///
-    /// Create API keys with `mcp-v8 key create`. Requests send a key or token in `Authorization: Bearer`. Use the same
-    /// value on all nodes.
+    /// Create API keys with `mcp-v8 key create`. Requests send a key or token in `Authorization: Bearer`. With `off`,
+    /// only other machines need a key. Use the same value on all nodes.
     #[arg(
         long,
         value_enum,
@@ -120,7 +121,9 @@ settings! {
         hide_possible_values = true
     )]
     auth: Vec<AuthMethod>,
-    /// Allow unauthenticated access even on a non-loopback address and with secrets configured
+    /// Serve other machines and proxies without a key, as admin, even with commands, mounts or secrets
+    ///
+    /// The Host header must still be an IP address, a loopback name or in --allowed-hosts.
     #[arg(
         long,
         value_name = "BOOL",
@@ -130,6 +133,12 @@ settings! {
         help_heading = "Authentication and audit"
     )]
     allow_anonymous: bool,
+    /// Declare where the container's port is published, such as 127.0.0.1:8080; the Compose files set this
+    ///
+    /// With a loopback address, the containers on the node's network need no key. With any other, the node starts only
+    /// with authentication or --allow-anonymous.
+    #[arg(long, value_name = "ADDRESS", help_heading = "Authentication and audit")]
+    published_at: String,
     /// Serve /metrics without authentication
     #[arg(
         long,
@@ -148,7 +157,7 @@ settings! {
     /// Accept tokens from this issuer; the URL must match the `iss` claim and is used to discover the signing keys
     #[arg(long, value_name = "URL", help_heading = "Authentication and audit")]
     oauth_issuer: String,
-    /// Fetch the token signing keys from this URL [default: discovered from the issuer]
+    /// Fetch the token signing keys from this URL; also read from JWKS_URL [default: discovered from the issuer]
     #[arg(long, value_name = "URL", help_heading = "Authentication and audit")]
     jwks_url: String,
     /// Require tokens to have one of these audiences (`aud`), comma-separated

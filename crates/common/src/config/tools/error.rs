@@ -61,15 +61,6 @@ pub enum ToolsError {
         /// The maximum.
         max: u64,
     },
-    /// Unauthenticated remote callers could use the servers.
-    #[error(
-        "this server has MCP servers that code may call and listens on {address} without authentication: set --auth \
-         keys to require an API key, or --allow-anonymous to accept the risk"
-    )]
-    OpenToAll {
-        /// The listening address.
-        address: std::net::IpAddr,
-    },
 }
 
 /// What is wrong with one server's settings.

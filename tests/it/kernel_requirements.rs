@@ -105,6 +105,30 @@ async fn a_missing_system_call_is_named() {
 }
 
 #[tokio::test]
+async fn code_runs_without_landlock_but_not_without_seccomp() {
+    let kernel = LimitedKernel::build().await;
+    let seccomp = if cfg!(target_arch = "x86_64") { "317" } else { "277" };
+    for arguments in [
+        "--http-port=0",
+        "--http-port=0 --stateless --sandbox=auto",
+        "exec 1",
+        "image run 1",
+        "repl",
+    ] {
+        let command = kernel.command("BLOCKED_CALL", seccomp, arguments);
+        assert_refused(command, "seccomp", "CONFIG_SECCOMP_FILTER").await;
+    }
+    let landlock_create_ruleset = "444";
+    for (call, arguments) in [
+        (landlock_create_ruleset, "exec 6*7"),
+        (seccomp, "exec --sandbox=off 6*7"),
+    ] {
+        let output = run(&mut kernel.command("BLOCKED_CALL", call, arguments)).await;
+        assert_eq!(output.out, "42\n", "{output:?}");
+    }
+}
+
+#[tokio::test]
 async fn sessions_need_the_files_for_capture() {
     let kernel = LimitedKernel::build().await;
     for file in ["/pagemap", "/mem", "/syscall", "/children"] {

@@ -52,6 +52,16 @@ pub enum StartError {
         /// The reason that the zygote reported.
         reason: String,
     },
+    /// The host does not let the zygote install its seccomp filter.
+    #[error(
+        "code cannot be sandboxed, because seccomp is unavailable ({reason}): use a kernel with CONFIG_SECCOMP_FILTER, \
+         and allow seccomp(2) in the container's profile, or with `SystemCallFilter=@system-service seccomp \
+         landlock_create_ruleset landlock_add_rule landlock_restrict_self` in the systemd unit"
+    )]
+    NoSeccomp {
+        /// The reason that the zygote reported.
+        reason: String,
+    },
     /// The zygote sent an unexpected or malformed frame.
     #[error("the worker sent an unexpected or malformed frame during startup")]
     Protocol,

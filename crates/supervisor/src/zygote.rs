@@ -9,7 +9,7 @@ use std::time::Duration;
 use base::erased::spawn_blocking;
 use futures::future::join_all;
 use worker_protocol::{
-    Handoff, PROTOCOL_VERSION, Role, Start, ToWorker, ZygoteReady, from_worker, to_worker,
+    Handoff, PROTOCOL_VERSION, Role, Start, ToWorker, ZygoteReady, from_worker, layer, to_worker,
 };
 
 use super::engine::Engine;
@@ -168,6 +168,8 @@ async fn install_sandbox(
         more_v8_flags: String::new(),
         is_short_lived: options.is_short_lived,
     };
+    // The node checks this, because a worker of any engine can only require all layers or none.
+    let required = start.layers & layer::SECCOMP;
     let frame = ToWorker {
         frame: Some(to_worker::Frame::Start(start)),
     };
@@ -177,6 +179,12 @@ async fn install_sandbox(
             Err(StartError::Version {
                 theirs: ready.protocol_version,
                 ours: PROTOCOL_VERSION,
+            })
+        }
+        from_worker::Frame::ZygoteReady(ready) if ready.layers_active & required != required => {
+            let report = ready.layers.into_iter().find(|report| report.name == "seccomp");
+            Err(StartError::NoSeccomp {
+                reason: report.map(|report| report.detail).unwrap_or_default(),
             })
         }
         from_worker::Frame::ZygoteReady(ready) => Ok(ready),

@@ -86,7 +86,7 @@ fn advice(layer: &str) -> &'static str {
         }
         "seccomp" => {
             "Use a kernel with CONFIG_SECCOMP_FILTER and a container profile that allows \
-             seccomp(2), or start with --sandbox=auto"
+             seccomp(2)"
         }
         "clean_start" => {
             "Let the node start the worker with an empty environment, and make sure that /dev/null exists"

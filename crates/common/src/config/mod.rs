@@ -176,7 +176,7 @@ pub struct Config {
 pub enum SandboxMode {
     /// Refuse to start unless every sandbox layer works on this host.
     Require,
-    /// Skip the layers that this host does not support, and log which ones.
+    /// Require seccomp, and use the other layers, such as Landlock, where this host has them.
     #[default]
     Auto,
     /// Disable all layers; only for debugging on your own machine.

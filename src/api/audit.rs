@@ -47,19 +47,28 @@ pub async fn record_request(
             status: response.status().as_u16(),
         },
     };
-    pending.finish(outcome);
+    // Strangers never reach admission, so their lines are bounded here.
+    let is_bounded = matches!(outcome, Outcome::Denied { .. }) || !is_exempt(&path);
+    pending.note().update(|entry| {
+        if entry.outcome == Outcome::ABANDONED {
+            entry.outcome = outcome;
+        }
+    });
+    if is_bounded && let Err(error) = pending.wait_for_room().await {
+        return Problem::from(error).into_response();
+    }
     response
 }
 
-/// Strict mode: runs the handler only once the request has a line on disk.
+/// Monitoring and discovery work during an outage. Health checks have no entry, and MCP admits its own requests.
+fn is_exempt(path: &str) -> bool {
+    path == "/metrics" || path.starts_with(access::WELL_KNOWN) || access::MCP_PATHS.contains(&path)
+}
+
+/// Runs the handler only once the log has admitted the request.
 pub async fn admit(request: Request, next: Next) -> Response {
-    let path = request.uri().path();
-    // Monitoring and discovery work during an outage. Health checks have no entry, and MCP admits its own requests.
-    let is_exempt = path == "/metrics"
-        || path.starts_with(access::WELL_KNOWN)
-        || access::MCP_PATHS.contains(&path);
     let note = request.extensions().get::<AuditNote>().cloned();
-    if let Some(note) = note.filter(|_| !is_exempt)
+    if let Some(note) = note.filter(|_| !is_exempt(request.uri().path()))
         && let Err(error) = note.admit().await
     {
         return Problem::from(error).into_response();

@@ -135,7 +135,7 @@ pub fn protect(
     audit: Option<Audit>,
 ) -> Router {
     // Inside authentication, so that the line names the caller and strangers cannot cause disk syncs.
-    let routes = if audit.as_ref().is_some_and(Audit::is_strict) {
+    let routes = if audit.is_some() {
         routes.layer(from_fn(audit::admit))
     } else {
         routes

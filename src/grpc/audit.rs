@@ -12,7 +12,7 @@ use tonic::{Code, Status};
 /// The services that operators and client programs call.
 const AUDITED_SERVICES: [&str; 3] = ["mcp_v8.v1.Admin", "mcp_v8.v1.Backup", "mcp_v8.v1.Tags"];
 
-/// The read-only calls of `admin status`, which must be able to report that a strict log is failing.
+/// The read-only calls of `admin status`, which must be able to report that the log is failing.
 const HEALTH_ACTIONS: [&str; 2] = ["Admin.NodeStatus", "Admin.StateHash"];
 
 /// Middleware that writes an audit entry for each call to an audited service.

@@ -241,7 +241,7 @@ codes! {
     SessionWaiting: "session_waiting", 409, -32602, "A task is waiting in the session", before: TaskState;
     /// An operator is erasing the owner, session or task; nothing was written.
     Erasing: "erasing", 409, -32602, "The data is being erased", before: HeapMismatch;
-    /// The node runs with `--audit-strict` and cannot write its audit log; nothing was done.
+    /// The node cannot write its audit log; nothing was done.
     AuditUnavailable: "audit_unavailable", 503, -32603, "The audit log cannot be written", before: Unavailable;
     /// An operator has suspended the engine; the code did not run, or was stopped and its changes were discarded.
     EngineSuspended: "engine_suspended", 409, -32603, "The engine is suspended", before: EngineUnavailable;

@@ -20,7 +20,7 @@ pub enum NodeState {
     Draining,
     /// The node is cut off from its leader or from a majority, while other nodes can serve requests.
     Isolated,
-    /// The node refuses requests because it cannot write its strict audit log.
+    /// The node refuses requests because it cannot write its audit log.
     AuditUnavailable,
 }
 

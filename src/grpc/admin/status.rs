@@ -29,8 +29,6 @@ pub(super) async fn node_status(services: &Services) -> Reply<NodeStatusReply> {
         .warnings
         .extend(services.agents.older_member_warning());
     reply.audit_unavailable = services.audit.as_ref().is_some_and(Audit::refuses_requests);
-    let audit_warning = services.audit.as_ref().and_then(Audit::warning);
-    reply.warnings.extend(audit_warning.map(str::to_owned));
     reply.warnings.extend(services.memory_warnings());
     reply.blobs = Some(services.blobs.health().await);
     reply.backups = services.backups.health().await;

@@ -1,9 +1,13 @@
-//! `--audit-strict`, with a log that the kernel refuses to write.
+//! The audit log, with and without `--audit-strict`, when it cannot be written.
 
+use std::fs::{File, OpenOptions};
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use cluster::peers::PeerChannel;
 use cluster::proto::{PutTagRequest, RevokeKeyRequest};
+use futures::StreamExt as _;
+use rustix::fs::{CWD, FileType, Mode, mknodat};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tonic::Code;
@@ -247,4 +251,59 @@ async fn nodes_with_failing_logs_still_form_a_majority() {
     log.point_to(&log.directory.path().join("missing/audit.jsonl"));
     std::fs::remove_file(&log.file).expect("the log exists");
     assert_refused(&client, "GET /api/tags/plan", Value::Null).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn by_default_a_full_disk_refuses_requests_and_loses_no_line() {
+    let log = BreakableLog::new();
+    let [file_flag, _] = log.flags();
+    let node = Node::start(&[&file_flag]).await;
+    let client = Person::at(node.url(""));
+    log.fill();
+    // The node notices the outage when it writes this request's line.
+    client.succeeds("PUT /api/tags/first", json!({"value": 1})).await;
+    wait_for_readiness(&node, 503, "audit_unavailable").await;
+    assert_refused(&client, "PUT /api/tags/http", json!({"value": 1})).await;
+    let (_, reply) = client.call("tag_put", json!({"name": "mcp", "value": 1})).await;
+    assert_eq!(reply["error"]["data"]["code"], "audit_unavailable", "{reply}");
+
+    log.repair();
+    wait_for_readiness(&node, 200, "ok").await;
+    wait_for_lines(&log.file, 1, |line| line["target"]["tag"] == "first").await;
+    for route in ["GET /api/tags/http", "GET /api/tags/mcp"] {
+        assert_eq!(client.ask(route, Value::Null).await.0, 404, "{route}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn by_default_requests_wait_for_a_paused_collector() {
+    /// More than the queue and the pipe hold.
+    const REQUESTS: usize = 4800;
+    let directory = tempfile::tempdir().expect("a directory");
+    let pipe = directory.path().join("pipe");
+    mknodat(CWD, &pipe, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).expect("a pipe");
+    // Opening one end of a pipe blocks until the other is open.
+    let both_ends = OpenOptions::new().read(true).write(true).open(&pipe);
+    let both_ends = both_ends.expect("the pipe opens");
+    let mut collector = File::open(&pipe).expect("the pipe opens");
+    let node = Node::start(&[&format!("--audit-log={}", pipe.display())]).await;
+    drop(both_ends);
+
+    let client = Person::at(node.url(""));
+    let ask = async |_| client.ask("GET /api/me", Value::Null).await.0;
+    let statuses = futures::stream::iter(0..REQUESTS).map(ask).buffer_unordered(8);
+    let served = statuses.filter(|status| std::future::ready(*status == 200));
+    let served = served.count().await;
+    assert!((4096..REQUESTS).contains(&served), "{served}");
+    assert_refused(&client, "GET /api/me", Value::Null).await;
+
+    let text = tokio::task::spawn_blocking(move || {
+        let mut text = String::new();
+        collector.read_to_string(&mut text).expect("text");
+        text
+    });
+    wait_for_readiness(&node, 200, "ok").await;
+    node.signal(rustix::process::Signal::TERM);
+    let text = text.await.expect("no panic");
+    assert_eq!(text.matches(r#""status":200"#).count(), served);
 }

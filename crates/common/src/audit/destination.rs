@@ -5,17 +5,12 @@ use std::io::{self, Write as _};
 use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
-
-/// Minimum interval between checks for whether the file has been rotated, except in strict mode.
-const ROTATION_CHECK_PERIOD: Duration = Duration::from_secs(1);
 
 /// The audit log's output: either stdout or a file that other programs may rotate.
 pub(super) struct Destination {
     file: File,
     /// The file's configured path, or `None` for stdout.
     path: Option<PathBuf>,
-    looked: Instant,
     /// Whether the last write may have left a partial line.
     is_torn: bool,
     /// Whether the file has been rotated and no new one could be opened.
@@ -37,7 +32,6 @@ impl Destination {
         Ok(Self {
             file,
             path: (!is_output).then(|| path.to_owned()),
-            looked: Instant::now(),
             is_torn: !is_output && ends_in_partial_line(path),
             is_stale: false,
         })
@@ -75,12 +69,8 @@ impl Destination {
     }
 
     /// Reopens the path if the file has been renamed or deleted. If that fails, keeps writing to a renamed file.
-    pub fn reopen_if_rotated(&mut self, is_strict: bool) {
+    pub fn reopen_if_rotated(&mut self) {
         let Some(path) = &self.path else { return };
-        if !is_strict && self.looked.elapsed() < ROTATION_CHECK_PERIOD {
-            return;
-        }
-        self.looked = Instant::now();
         let id = |it: Metadata| (it.dev(), it.ino());
         let there = path.metadata().map(id).ok();
         if there.is_some() && there == self.file.metadata().map(id).ok() {
@@ -163,7 +153,7 @@ mod tests {
             let mut destination = Destination::open(&path).expect("a new file");
             fs::rename(&path, &rotated).expect("the file exists");
             fs::create_dir(&path).expect("the name is free");
-            destination.reopen_if_rotated(true);
+            destination.reopen_if_rotated();
             destination.write(b"kept\n").expect("the file has a name");
             assert_eq!(fs::read(&rotated).expect("the file exists"), b"kept\n");
 

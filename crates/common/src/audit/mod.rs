@@ -1,16 +1,14 @@
 //! The audit log: one JSON line per request, recording the caller, action, target, origin and whether it was allowed.
 //!
-//! By default, logging never blocks a request. Entries go through a bounded queue to a writer thread. If the queue is
-//! full, an entry is dropped and counted, and the next line reports how many are missing.
-//!
-//! In strict mode, a request must first be admitted: see `strict`.
+//! Lines wait in memory for a writer thread, until it has written them. A request must be admitted before it has any
+//! effect, which bounds them: see `admission`.
 
+mod admission;
 mod destination;
 mod entry;
 mod line;
 mod note;
 mod origin;
-mod strict;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -23,18 +21,20 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
+pub use self::admission::AuditUnavailable;
 pub use self::entry::{AuditActor, Code, Entry, NameList, Outcome, Protocol, Target};
 use self::line::Line;
 pub use self::note::{AuditNote, PendingEntry};
 pub use self::origin::{audit_identity, forwarded_for};
-pub use self::strict::AuditUnavailable;
 use self::writer::{Message, Writer, WriterState};
 use crate::config::AuditConfig;
 
-/// Capacity of the entry queue. A full queue takes a few MiB, or tens of MiB if source code is logged.
+/// The number of unwritten lines at which requests wait. They take a few MiB, or tens of MiB if source code is logged.
 const QUEUE_CAPACITY: usize = 4096;
+/// The limit for the lines of monitoring requests, which are served without admission.
+const UNADMITTED_LINES_MAX: usize = 4 * QUEUE_CAPACITY;
 /// Maximum time that shutdown waits for queued entries to be written.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A node's audit log. Cheap to clone.
 #[derive(Clone)]
@@ -79,24 +79,29 @@ impl Audit {
         self.with_code.then(|| Code::truncated(source))
     }
 
-    /// Queues an entry without blocking. If the queue is full, the entry is counted as missing.
-    pub fn record(&self, entry: Entry) {
+    /// Queues the final line of an admitted request.
+    fn record(&self, entry: Entry) {
         let missing = self.state.missing.swap(0, Ordering::Relaxed);
         let line = Line::new(Arc::clone(&self.node), entry, missing);
-        if self.queue.try_send(Message::Line(Box::new(line))).is_err() {
-            self.state.missing.fetch_add(missing + 1, Ordering::Relaxed);
+        self.state.backlog().push_back(line);
+        // A full queue wakes the writer too.
+        let _ = self.queue.try_send(Message::Wake);
+    }
+
+    /// Queues the line of a request that had no effect, or counts it if a long outage has used up the space.
+    fn record_unadmitted(&self, entry: Entry) {
+        let has_room = self.state.backlog().len() < UNADMITTED_LINES_MAX;
+        match has_room {
+            true => self.record(entry),
+            false => self.count_missing(),
         }
     }
 
-    /// A warning for operators if the log is losing lines. For a strict log, see [`Self::refuses_requests`].
-    pub fn warning(&self) -> Option<&'static str> {
-        let is_losing_lines = !self.is_strict && self.state.is_failing.load(Ordering::Relaxed);
-        is_losing_lines.then_some(
-            "the audit log cannot be written, so its lines are lost: check the log's disk",
-        )
+    fn count_missing(&self) {
+        self.state.missing.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Waits up to five seconds for all queued entries to reach the disk. Later entries are discarded.
+    /// Waits up to 30 seconds for all queued entries to reach the disk. Later entries are discarded.
     pub async fn close(&self) {
         let closed = timeout(CLOSE_TIMEOUT, async {
             // Sending fails if the log is already closed, which is fine.

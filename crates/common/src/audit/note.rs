@@ -28,8 +28,9 @@ pub struct AuditNote {
 
 struct RequestState {
     entry: Mutex<Entry>,
-    /// Whether the log has the request's `started` line.
-    is_started: AtomicBool,
+    is_admitted: AtomicBool,
+    /// Whether the log has refused the request. An agent's tool call may be admitted later.
+    is_refused: AtomicBool,
 }
 
 impl Audit {
@@ -52,7 +53,8 @@ impl Audit {
                 audit: self.clone(),
                 request: Arc::new(RequestState {
                     entry: Mutex::new(entry),
-                    is_started: AtomicBool::new(false),
+                    is_admitted: AtomicBool::new(false),
+                    is_refused: AtomicBool::new(false),
                 }),
             },
             started: Instant::now(),
@@ -77,6 +79,20 @@ impl PendingEntry {
         CURRENT.scope(self.note.clone(), work)
     }
 
+    /// Waits for room for the line of a request that never reached admission, such as a denied one.
+    ///
+    /// # Errors
+    /// There is no room, so the request must be refused.
+    pub async fn wait_for_room(&self) -> Result<(), AuditUnavailable> {
+        let request = &self.note.request;
+        if request.is_admitted.load(Ordering::Relaxed) || request.is_refused.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let waited = self.note.audit.wait_for_room().await;
+        request.is_refused.store(waited.is_err(), Ordering::Relaxed);
+        waited
+    }
+
     /// Writes the entry with `outcome`, unless an inner layer has set one.
     pub fn finish(self, outcome: Outcome) {
         self.note.update(|entry| {
@@ -91,10 +107,13 @@ impl Drop for PendingEntry {
     fn drop(&mut self) {
         let mut entry = self.note.entry().clone();
         entry.duration = self.started.elapsed();
-        if self.note.request.is_started.load(Ordering::Relaxed) {
-            self.note.audit.record_end(entry);
+        let AuditNote { audit, request } = &self.note;
+        if request.is_admitted.load(Ordering::Relaxed) {
+            audit.record(entry);
+        } else if request.is_refused.load(Ordering::Relaxed) {
+            audit.count_missing();
         } else if !self.is_only_for_denial || matches!(entry.outcome, Outcome::Denied { .. }) {
-            self.note.audit.record(entry);
+            audit.record_unadmitted(entry);
         }
     }
 }
@@ -115,20 +134,29 @@ impl AuditNote {
         });
     }
 
-    /// In strict mode, waits until the request has a line on disk. Call this before the request has any effect.
+    /// Waits until the log has room for the request's line or, in strict mode, has a line on disk. Call this before the
+    /// request has any effect.
     ///
     /// # Errors
     /// The line cannot be written, so the request must be refused.
     pub async fn admit(&self) -> Result<(), AuditUnavailable> {
-        if self.audit.is_strict() {
+        let admitted = if self.audit.is_strict {
             Box::pin(async {
                 let entry = self.entry().clone();
                 self.audit.record_start(entry).await
             })
-            .await?;
-            self.request.is_started.store(true, Ordering::Relaxed);
-        }
-        Ok(())
+            .await
+        } else if self.audit.refuses_requests() {
+            Err(AuditUnavailable)
+        } else {
+            self.audit.wait_for_room().await
+        };
+        let flag = match admitted {
+            Ok(()) => &self.request.is_admitted,
+            Err(AuditUnavailable) => &self.request.is_refused,
+        };
+        flag.store(true, Ordering::Relaxed);
+        admitted
     }
 
     /// Changes the entry.

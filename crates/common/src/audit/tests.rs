@@ -79,13 +79,6 @@ fn numbers(lines: &[Value]) -> Vec<u64> {
     lines.iter().filter_map(number).collect()
 }
 
-fn missing(lines: &[Value]) -> u64 {
-    lines
-        .iter()
-        .filter_map(|line| line["missing"].as_u64())
-        .sum()
-}
-
 #[tokio::test]
 async fn line_contains_all_fields() {
     let directory = TempDir::new().expect("a directory");
@@ -165,15 +158,15 @@ async fn reopens_file_after_rotation() {
     audit.record(entry(last));
     audit.close().await;
     let all = [lines(&moved), lines(&file)];
-    assert!(all.iter().all(|lines| !lines.is_empty()));
+    assert_eq!(numbers(&all[1]).last(), Some(&last));
     let all = all.concat();
     assert!(numbers(&all).is_sorted(), "each line once, and in order");
-    assert_eq!(all.len() as u64 + missing(&all), last + 1);
+    assert_eq!(all.len() as u64, last + 1);
 }
 
 /// Simulates a stalled disk with a pipe that is not being read.
 #[tokio::test]
-async fn slow_disk_drops_and_counts_entries() {
+async fn slow_disk_loses_no_entries() {
     const ENTRIES: u64 = 20_000;
     let directory = TempDir::new().expect("a directory");
     let pipe = directory.path().join("pipe");
@@ -187,20 +180,21 @@ async fn slow_disk_drops_and_counts_entries() {
     for number in 0..ENTRIES {
         audit.record(entry(number));
     }
+    let mut waiting = std::pin::pin!(audit.wait_for_room());
+    assert!(futures::FutureExt::now_or_never(&mut waiting).is_none());
     let read = std::thread::spawn(move || {
         let lines = reader.lines().map(|line| line.expect("text"));
         let lines = lines.map(|line| serde_json::from_str(&line).expect("JSON"));
         lines.collect::<Vec<Value>>()
     });
+    assert_eq!(waiting.await, Ok(()));
     audit.close().await;
     let lines = read.join().expect("no panic");
-    let missing = missing(&lines);
-    assert!(missing > 0, "the queue never overflowed");
-    assert_eq!(numbers(&lines).len() as u64 + missing, ENTRIES);
+    assert_eq!(numbers(&lines), Vec::from_iter(0..ENTRIES));
 }
 
 #[tokio::test]
-async fn counts_entries_lost_to_full_disk() {
+async fn keeps_entries_while_the_disk_is_full() {
     let directory = TempDir::new().expect("a directory");
     let (file, other) = (directory.path().join("log"), directory.path().join("other"));
     symlink("/dev/full", &file).expect("a link");
@@ -211,8 +205,7 @@ async fn counts_entries_lost_to_full_disk() {
     let told = record_until(&audit, || other.exists()).await;
     audit.close().await;
     let lines = lines(&other);
-    assert!(missing(&lines) > 0, "{:?}", lines.first());
-    assert_eq!(numbers(&lines).len() as u64 + missing(&lines), told);
+    assert_eq!(numbers(&lines), Vec::from_iter(0..told));
 }
 
 #[test]

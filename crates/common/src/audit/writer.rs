@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use std::{io, iter, thread};
 
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::QUEUE_CAPACITY;
 use super::destination::Destination;
@@ -21,8 +21,6 @@ const PROBE_PERIOD: Duration = Duration::from_secs(1);
 
 /// A message to the writer thread.
 pub(super) enum Message {
-    /// Write a line.
-    Line(Box<Line>),
     /// Write a line, and reply once it is on disk. Dropping the sender refuses the request.
     Start(Box<Line>, oneshot::Sender<()>),
     /// The backlog has a new line, or an admission has timed out.
@@ -34,15 +32,17 @@ pub(super) enum Message {
 /// The state that the writer shares with requests.
 #[derive(Default)]
 pub(super) struct WriterState {
-    /// Number of dropped or unwritable entries that no line has reported yet.
+    /// Number of requests without a line, mostly refused ones, that no line has reported yet.
     pub missing: AtomicU64,
     /// Whether the log has failed and not yet recovered.
     pub is_failing: AtomicBool,
+    /// Notifies when a line has left the backlog, and it is below its capacity.
+    pub room: Notify,
     backlog: Mutex<VecDeque<Line>>,
 }
 
 impl WriterState {
-    /// The unwritten final lines of admitted requests.
+    /// The unwritten final lines of requests.
     pub fn backlog(&self) -> MutexGuard<'_, VecDeque<Line>> {
         self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -103,10 +103,12 @@ impl Writer {
             let batch: Vec<_> = iter::once(first).chain(queued).collect();
             is_last = batch.iter().any(|message| matches!(message, Message::End));
             // Never within a batch, whose lines must be in the file that is synced.
-            self.destination.reopen_if_rotated(self.is_strict);
+            self.destination.reopen_if_rotated();
             let is_caught_up = self.write_backlog();
             self.write_batch(batch, is_caught_up);
-            if is_caught_up && self.needs_probe() && last_probe.elapsed() >= PROBE_PERIOD {
+            if is_caught_up && !self.is_strict {
+                self.state.observe(Ok(()));
+            } else if is_caught_up && self.needs_probe() && last_probe.elapsed() >= PROBE_PERIOD {
                 self.probe();
                 last_probe = Instant::now();
             }
@@ -117,7 +119,7 @@ impl Writer {
     /// A node that is not ready gets no requests, so the writer must detect the recovery itself. This also holds
     /// whenever the backlog could not be written.
     fn needs_probe(&self) -> bool {
-        self.is_strict && self.state.is_failing.load(Ordering::Relaxed)
+        self.state.is_failing.load(Ordering::Relaxed)
     }
 
     /// Tests the log by writing and syncing the number of lost entries.
@@ -130,17 +132,22 @@ impl Writer {
         }
     }
 
-    /// Returns whether all lines were written. The others stay in the backlog.
+    /// Returns whether all lines were written. The others stay in the backlog, as do those that arrive meanwhile.
     fn write_backlog(&mut self) -> bool {
-        loop {
+        let count = self.state.backlog().len();
+        for _ in 0..count {
             let Some(line) = self.state.backlog().pop_front() else {
-                return true;
+                break;
             };
             if !self.write(&line.to_bytes()) {
                 self.state.backlog().push_front(line);
                 return false;
             }
+            if self.state.backlog().len() < QUEUE_CAPACITY {
+                self.state.room.notify_waiters();
+            }
         }
+        true
     }
 
     /// Writes the lines, and admits their requests after one common sync.
@@ -148,7 +155,6 @@ impl Writer {
         let mut admissions = Vec::new();
         for message in batch {
             match message {
-                Message::Line(line) => self.write_or_count(&line),
                 Message::Start(line, admission) => {
                     let is_written =
                         may_admit && !admission.is_closed() && self.write(&line.to_bytes());

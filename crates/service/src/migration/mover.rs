@@ -117,6 +117,11 @@ impl Mover {
         let Some((policy, id)) = policy.zip(SessionId::of(session).ok()) else {
             return;
         };
+        if let Some(audit) = &self.audit
+            && audit.wait_for_room().await.is_err()
+        {
+            return;
+        }
         let name = Name::from_stored(&session.name);
         let caller = Caller::anonymous_admin().with_identity(Identity {
             owner: Owner::of_record(name.owner()),

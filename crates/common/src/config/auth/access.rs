@@ -50,7 +50,7 @@ pub struct AuditConfig {
     pub file: PathBuf,
     /// Whether entries include the executed code.
     pub with_code: bool,
-    /// Whether a request is refused if its line cannot be written.
+    /// Whether a request waits until it has a line on disk.
     pub is_strict: bool,
 }
 

@@ -225,7 +225,7 @@ settings! {
         help_heading = "Authentication and audit"
     )]
     audit_code: bool,
-    /// Refuse a request if its line cannot be written to the audit log
+    /// Sync a line to the audit log before each request takes effect, so that even a crash hides none
     #[arg(
         long,
         value_name = "BOOL",

@@ -195,13 +195,12 @@ pub fn resolve(base: &str, path: &str) -> Result<Uri, Error> {
             url: base.to_owned(),
         });
     };
-    // An https:// URL leads to a reverse proxy, which may serve the node under a path. A node itself has no prefix,
-    // and scripts rely on the path of an http:// URL being ignored.
-    let prefix = match scheme {
-        "https" => server.path().trim_end_matches('/'),
-        _ => "",
-    };
-    let prefix = prefix.strip_suffix("/mcp").unwrap_or(prefix);
+    // A reverse proxy may serve the node under a path, and another application at the root.
+    let prefix = server.path().trim_end_matches('/');
+    let prefix = ["/mcp", "/sse", "/ui", "/api/exec"]
+        .into_iter()
+        .find_map(|endpoint| prefix.strip_suffix(endpoint))
+        .unwrap_or(prefix);
     parse(format!("{scheme}://{authority}{prefix}{path}"))
 }
 
@@ -262,7 +261,9 @@ mod tests {
     fn paths_are_resolved_against_the_server_url() {
         for (base, url) in [
             ("localhost:8080", "http://localhost:8080/api/me"),
-            ("http://[::1]:8080/anything", "http://[::1]:8080/api/me"),
+            ("http://[::1]:8080/js", "http://[::1]:8080/js/api/me"),
+            ("a.test:8080/js/mcp", "http://a.test:8080/js/api/me"),
+            ("http://a.test/ui/", "http://a.test/api/me"),
             ("https://a.test/", "https://a.test/api/me"),
             ("https://a.test/mcp", "https://a.test/api/me"),
             ("https://a.test:8443/js/", "https://a.test:8443/js/api/me"),

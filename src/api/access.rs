@@ -208,7 +208,9 @@ fn is_open(access: &Access, locality: &Locality, request: &Request) -> bool {
     is_health
         || path.starts_with(WELL_KNOWN)
         || (open_webui::PUBLIC_PATHS.contains(&path) && access.has_credentials())
-        || (path == "/metrics" && access.metrics_are_open() && locality.check_public(request).is_ok())
+        || (path == "/metrics"
+            && access.metrics_are_open()
+            && locality.check_public(request).is_ok())
 }
 
 /// Applies `?owner=`, which selects the owner that the request acts on, and removes it so that no handler sees it.

@@ -68,7 +68,8 @@ fn is_exempt(path: &str) -> bool {
 /// Runs the handler only once the log has admitted the request.
 pub async fn admit(request: Request, next: Next) -> Response {
     let note = request.extensions().get::<AuditNote>().cloned();
-    if let Some(note) = note.filter(|_| !is_exempt(request.uri().path()))
+    let note = note.filter(|_| !is_exempt(request.uri().path()));
+    if let Some(note) = note
         && let Err(error) = note.admit().await
     {
         return Problem::from(error).into_response();

@@ -24,18 +24,20 @@ fn gateways(ipv4_table: &str, ipv6_table: &str) -> Vec<IpAddr> {
         return Vec::new();
     }
     let ipv4 = rows(ipv4_table).filter_map(|row| match row[..] {
-        [_, "00000000", gateway, _, _, _, _, "00000000", ..] => {
-            Some(IpAddr::from(u32::from_str_radix(gateway, 16).ok()?.to_ne_bytes()))
-        }
+        [_, "00000000", gateway, _, _, _, _, "00000000", ..] => Some(IpAddr::from(
+            u32::from_str_radix(gateway, 16).ok()?.to_ne_bytes(),
+        )),
         _ => None,
     });
     let ipv6 = rows(ipv6_table).filter_map(|row| match row[..] {
-        [_, "00", _, _, gateway, ..] => {
-            Some(IpAddr::from(u128::from_str_radix(gateway, 16).ok()?.to_be_bytes()))
-        }
+        [_, "00", _, _, gateway, ..] => Some(IpAddr::from(
+            u128::from_str_radix(gateway, 16).ok()?.to_be_bytes(),
+        )),
         _ => None,
     });
-    ipv4.chain(ipv6).filter(|gateway| !gateway.is_unspecified()).collect()
+    ipv4.chain(ipv6)
+        .filter(|gateway| !gateway.is_unspecified())
+        .collect()
 }
 
 fn rows(table: &str) -> impl Iterator<Item = Vec<&str>> {
@@ -57,7 +59,10 @@ mod tests {
         let ipv6 = format!(
             "{any} 00 {any} 00 fd000000000000000000000000000001 400 1 0 3 eth0\n{any} 00 {any} 00 {any} 0 1 0 0 lo\n"
         );
-        let found: Vec<_> = gateways(IPV4, &ipv6).iter().map(IpAddr::to_string).collect();
+        let found: Vec<_> = gateways(IPV4, &ipv6)
+            .iter()
+            .map(IpAddr::to_string)
+            .collect();
         assert_eq!(found, ["172.17.0.1", "fd00::1"]);
     }
 

@@ -175,10 +175,27 @@ mod tests {
     fn local_peers_may_use_loopback_and_listed_names() {
         let locality = in_container();
         for peer in ["127.0.0.1", "::1", "::ffff:127.0.0.1", GATEWAY] {
-            for host in ["LOCALHOST:8080", "127.0.0.2", "[::1]:80", "0.0.0.0:1", "API.example:9", "other.example:81"] {
-                assert_eq!(locality.check(&request(peer, host)), Ok(()), "{peer} {host}");
+            for host in [
+                "LOCALHOST:8080",
+                "127.0.0.2",
+                "[::1]:80",
+                "0.0.0.0:1",
+                "API.example:9",
+                "other.example:81",
+            ] {
+                assert_eq!(
+                    locality.check(&request(peer, host)),
+                    Ok(()),
+                    "{peer} {host}"
+                );
             }
-            for host in ["localhost.page.example", "other.example:82", "other.example", GATEWAY, "[2001:db8::1]"] {
+            for host in [
+                "localhost.page.example",
+                "other.example:82",
+                "other.example",
+                GATEWAY,
+                "[2001:db8::1]",
+            ] {
                 let refusal = Stranger::Host(host.to_owned());
                 assert_eq!(locality.check(&request(peer, host)), Err(refusal), "{peer}");
             }

@@ -128,12 +128,7 @@ pub fn router(services: Services, admin: survey::AdminHandle) -> Router {
 
 /// Adds the middleware that every request passes through: request ids and metrics, audit logging, panic recovery, host
 /// and origin checks, authentication, and the 404 fallback. Also adds the console, whose files need no key.
-pub fn protect(
-    routes: Router,
-    config: &Config,
-    access: &Access,
-    audit: Option<Audit>,
-) -> Router {
+pub fn protect(routes: Router, config: &Config, access: &Access, audit: Option<Audit>) -> Router {
     // Inside authentication, so that the line names the caller and strangers cannot cause disk syncs.
     let routes = if audit.is_some() {
         routes.layer(from_fn(audit::admit))

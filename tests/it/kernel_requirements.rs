@@ -107,7 +107,11 @@ async fn a_missing_system_call_is_named() {
 #[tokio::test]
 async fn code_runs_without_landlock_but_not_without_seccomp() {
     let kernel = LimitedKernel::build().await;
-    let seccomp = if cfg!(target_arch = "x86_64") { "317" } else { "277" };
+    let seccomp = if cfg!(target_arch = "x86_64") {
+        "317"
+    } else {
+        "277"
+    };
     for arguments in [
         "--http-port=0",
         "--http-port=0 --stateless --sandbox=auto",

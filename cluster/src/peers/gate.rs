@@ -140,8 +140,15 @@ impl Gate {
 /// Whether a proxy has marked a request as another client's. `X-Forwarded-Prefix` describes only the path.
 pub fn is_forwarded(headers: &HeaderMap) -> bool {
     headers.keys().any(|name| match name.as_str() {
-        "forwarded" | "via" | "x-forwarded" | "x-real-ip" | "x-client-ip" | "true-client-ip"
-        | "cf-connecting-ip" | "x-original-forwarded-for" | "x-envoy-external-address" => true,
+        "forwarded"
+        | "via"
+        | "x-forwarded"
+        | "x-real-ip"
+        | "x-client-ip"
+        | "true-client-ip"
+        | "cf-connecting-ip"
+        | "x-original-forwarded-for"
+        | "x-envoy-external-address" => true,
         "x-forwarded-prefix" => false,
         name => name.starts_with("x-forwarded-"),
     })

@@ -182,7 +182,10 @@ async fn install_sandbox(
             })
         }
         from_worker::Frame::ZygoteReady(ready) if ready.layers_active & required != required => {
-            let report = ready.layers.into_iter().find(|report| report.name == "seccomp");
+            let report = ready
+                .layers
+                .into_iter()
+                .find(|report| report.name == "seccomp");
             Err(StartError::NoSeccomp {
                 reason: report.map(|report| report.detail).unwrap_or_default(),
             })

@@ -63,7 +63,11 @@ async fn pages_and_proxies_need_a_key_on_every_route() {
     }
     for route in ["GET /livez", "GET /readyz", "GET /health"] {
         let probe = anonymous.request(route).header("host", PAGE);
-        assert_eq!(status(probe.header("via", "1.1 proxy")).await, 200, "{route}");
+        assert_eq!(
+            status(probe.header("via", "1.1 proxy")).await,
+            200,
+            "{route}"
+        );
     }
 
     let socket = server.directory.path().join("admin.sock");
@@ -79,7 +83,9 @@ async fn pages_and_proxies_need_a_key_on_every_route() {
 async fn a_key_admits_a_stranger_with_its_own_rights_until_it_is_revoked() {
     let server = start(&[]).await;
     let anonymous = server.anonymous();
-    anonymous.succeeds("PUT /api/tags/plan", json!({"value": 1})).await;
+    anonymous
+        .succeeds("PUT /api/tags/plan", json!({"value": 1}))
+        .await;
     let ana = server.person("ana", &[]).await;
     let remote = |request: RequestBuilder| request.header("host", PAGE).header("via", "1.1 proxy");
     let exec = remote(ana.request("POST /api/exec")).json(&json!({"code": "1"}));

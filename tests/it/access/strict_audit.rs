@@ -261,11 +261,18 @@ async fn by_default_a_full_disk_refuses_requests_and_loses_no_line() {
     let client = Person::at(node.url(""));
     log.fill();
     // The node notices the outage when it writes this request's line.
-    client.succeeds("PUT /api/tags/first", json!({"value": 1})).await;
+    client
+        .succeeds("PUT /api/tags/first", json!({"value": 1}))
+        .await;
     wait_for_readiness(&node, 503, "audit_unavailable").await;
     assert_refused(&client, "PUT /api/tags/http", json!({"value": 1})).await;
-    let (_, reply) = client.call("tag_put", json!({"name": "mcp", "value": 1})).await;
-    assert_eq!(reply["error"]["data"]["code"], "audit_unavailable", "{reply}");
+    let (_, reply) = client
+        .call("tag_put", json!({"name": "mcp", "value": 1}))
+        .await;
+    assert_eq!(
+        reply["error"]["data"]["code"], "audit_unavailable",
+        "{reply}"
+    );
 
     log.repair();
     wait_for_readiness(&node, 200, "ok").await;
@@ -290,9 +297,11 @@ async fn by_default_requests_wait_for_a_paused_collector() {
     drop(both_ends);
 
     let client = Person::at(node.url(""));
-    let ask = async |_| client.ask("GET /api/me", Value::Null).await.0;
-    let statuses = futures::stream::iter(0..REQUESTS).map(ask).buffer_unordered(8);
-    let served = statuses.filter(|status| std::future::ready(*status == 200));
+    let replies =
+        futures::stream::iter(0..REQUESTS).map(|_| client.ask("GET /api/me", Value::Null));
+    let served = replies
+        .buffer_unordered(8)
+        .filter(|reply| std::future::ready(reply.0 == 200));
     let served = served.count().await;
     assert!((4096..REQUESTS).contains(&served), "{served}");
     assert_refused(&client, "GET /api/me", Value::Null).await;

@@ -85,7 +85,8 @@ impl PendingEntry {
     /// There is no room, so the request must be refused.
     pub async fn wait_for_room(&self) -> Result<(), AuditUnavailable> {
         let request = &self.note.request;
-        if request.is_admitted.load(Ordering::Relaxed) || request.is_refused.load(Ordering::Relaxed) {
+        if request.is_admitted.load(Ordering::Relaxed) || request.is_refused.load(Ordering::Relaxed)
+        {
             return Ok(());
         }
         let waited = self.note.audit.wait_for_room().await;

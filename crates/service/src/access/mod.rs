@@ -101,8 +101,8 @@ impl Access {
         let tokens = config.tokens.as_ref();
         let leader_keys = Arc::new(LeaderKeys::new(cluster.clone()));
         let accepts_keys = config.keys || !config.is_on();
-        let refresher = accepts_keys
-            .then(|| erased::spawn(Arc::clone(&leader_keys).refresh_while_full()));
+        let refresher =
+            accepts_keys.then(|| erased::spawn(Arc::clone(&leader_keys).refresh_while_full()));
         Ok(Self(Arc::new(Inner {
             is_on: config.is_on(),
             keys: accepts_keys.then(|| cluster.state().watch_keys()),

@@ -72,7 +72,10 @@ async fn receive(routes: Router, message: SseMessage) -> Option<SseReceipt> {
         request = request.header(name, value);
     }
     // A key that this node does not know must not turn into anonymous access.
-    if request.headers_ref().is_some_and(|headers| !headers.contains_key(AUTHORIZATION)) {
+    if request
+        .headers_ref()
+        .is_some_and(|headers| !headers.contains_key(AUTHORIZATION))
+    {
         request = request.extension(AdmittedByPeer);
     }
     if let Ok(peer) = message.peer.parse::<SocketAddr>() {

@@ -49,7 +49,10 @@ impl Config {
         }
         let (secrets, workspace) = (&self.net.secrets, &self.run.workspace);
         let grants = [
-            ("database logins", secrets.iter().any(|secret| secret.is_login)),
+            (
+                "database logins",
+                secrets.iter().any(|secret| secret.is_login),
+            ),
             ("secrets", !secrets.is_empty()),
             ("MCP servers", !self.tools.servers.is_empty()),
             ("shell commands", self.commands.is_some()),

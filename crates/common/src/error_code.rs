@@ -237,7 +237,7 @@ codes! {
     TemplateChanged: "template_changed", 409, -32602, "The template has changed", before: VersionMismatch;
     /// An earlier run with this idempotency key may have had side effects, and its result is lost; nothing ran again.
     RunInterrupted: "run_interrupted", 409, -32603, "An earlier run with this key has no result", before: OutcomeUnknown;
-    /// A task is waiting in the session, and the server has `--while-waiting refuse`; nothing ran.
+    /// A task is waiting in the session; nothing ran or changed.
     SessionWaiting: "session_waiting", 409, -32602, "A task is waiting in the session", before: TaskState;
     /// An operator is erasing the owner, session or task; nothing was written.
     Erasing: "erasing", 409, -32602, "The data is being erased", before: HeapMismatch;

@@ -182,8 +182,8 @@ pub enum Error {
     TaskOver,
     /// The run would keep the changes of a waiting task out of the session.
     #[error(
-        "nothing ran: task {task} is waiting in this session, and another run would keep its changes out of the session; wait for \
-         the task, cancel it, or run in a fork of the session"
+        "nothing ran: task {task} is waiting in this session, and a run or a reset would keep its changes out of the session; \
+         wait for the task, cancel it, or use a fork of the session"
     )]
     TaskWaiting {
         /// The task's id.

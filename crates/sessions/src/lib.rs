@@ -142,6 +142,7 @@ struct Inner {
     blobs: Blobs,
     quotas: Quotas,
     limits: StateLimits,
+    while_waiting: common::config::WhileWaiting,
     /// The largest memory limit that the operator allows a run.
     memory_ceiling_bytes: u64,
     /// Directory in which images are assembled.
@@ -242,6 +243,7 @@ impl Sessions {
             blobs,
             quotas,
             limits: node_config.state.into(),
+            while_waiting: run.programs.while_waiting,
             scratch,
             purges: FairSemaphore::new(1),
             imports: FairSemaphore::new(transfer::IMPORTS_MAX),

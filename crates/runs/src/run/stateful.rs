@@ -35,7 +35,7 @@ pub(super) async fn run_stateful(
     let overtaking_warning = tokio::select! {
         biased;
         () = record.cancel.cancelled() => return inner.finish(record, outcome::cancelled()),
-        waited = lock.wait_for_turn(&run, inner.config.programs.while_waiting) => match waited {
+        waited = lock.wait_for_turn(&run) => match waited {
             Ok(overtaken) => overtaken.warning(),
             Err(error) => return inner.finish(record, Error::from(error)),
         },

@@ -20,7 +20,8 @@ impl Sessions {
     /// in progress is discarded.
     ///
     /// # Errors
-    /// Fails if the session or point does not exist, the head is not `if_heap`, or the write fails.
+    /// Fails if the session or point does not exist, the head is not `if_heap`, a task waits in the session, or the
+    /// write fails.
     #[boxed]
     pub async fn reset(
         &self,
@@ -37,6 +38,7 @@ impl Sessions {
             Point::Back(_) => if_heap.or(HeapId::head_of(&record)?),
             _ => if_heap,
         };
+        self.require_may_move(&record, heap).await?;
         if !record.agent.is_empty() {
             self.require_since_refresh(&record.agent, heap).await?;
         }
@@ -74,6 +76,7 @@ impl Sessions {
         notice: String,
     ) -> Result<(), Error> {
         self.require_allowed_engine(&engine.0).await?;
+        self.require_may_move(&record, heap).await?;
         let name = Name::from_stored(&record.name);
         let command = Kind::MoveSession(MoveSession {
             session_id: record.id,

@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use base::erased::boxed;
-use cluster::proto::TaskRecord;
+use cluster::proto::{SessionRecord, TaskRecord};
 use common::config::WhileWaiting;
 use common::util::clock::now_ms;
 
 use super::{Kind, SessionLock, StatefulRun};
-use crate::{Error, SessionId, Sessions};
+use crate::{Error, HeapId, SessionId, Sessions};
 
 /// How often a run checks a hold that may have expired, or ended by a reset.
 const HOLD_POLL_PERIOD: Duration = Duration::from_millis(250);
@@ -64,6 +64,24 @@ impl Sessions {
         Ok(WaitingTasks(tasks))
     }
 
+    /// Refuses to move a session to `heap` if that would keep a waiting task's changes out of it.
+    #[boxed]
+    pub(crate) async fn require_may_move(
+        &self,
+        session: &SessionRecord,
+        heap: Option<HeapId>,
+    ) -> Result<(), Error> {
+        if self.inner.while_waiting == WhileWaiting::Overtake
+            || HeapId::to_record(heap) == session.heap_id
+        {
+            return Ok(());
+        }
+        match self.waiting_tasks(&session.id).await?.0.into_iter().next() {
+            Some(task) => Err(Error::TaskWaiting { task: task.id }),
+            None => Ok(()),
+        }
+    }
+
     /// Returns the other tasks that the end of `task` overtakes. There are none if it was overtaken itself.
     #[boxed]
     pub async fn overtaken_by(
@@ -98,13 +116,9 @@ impl SessionLock {
     /// Waits for the lock, and then until no program holds the session. Returns the tasks that the run will overtake.
     ///
     /// # Errors
-    /// Fails if `while_waiting` refuses the run, and as [`Self::wait`] does.
+    /// Fails if `--while-waiting` refuses the run, and as [`Self::wait`] does.
     #[boxed]
-    pub async fn wait_for_turn(
-        &mut self,
-        run: &StatefulRun,
-        while_waiting: WhileWaiting,
-    ) -> Result<WaitingTasks, Error> {
+    pub async fn wait_for_turn(&mut self, run: &StatefulRun) -> Result<WaitingTasks, Error> {
         self.wait().await?;
         let Kind::Session { id, .. } = self.kind else {
             return Ok(WaitingTasks::default());
@@ -123,7 +137,7 @@ impl SessionLock {
         sessions.refresh().await?;
         loop {
             let waiting = sessions.waiting_tasks(&id.0).await?;
-            if while_waiting == WhileWaiting::Refuse {
+            if inner.while_waiting == WhileWaiting::Refuse {
                 waiting.refuse_overtaking()?;
             }
             let Some(holder) = waiting.0.iter().find(|task| task.holds_session(now_ms())) else {

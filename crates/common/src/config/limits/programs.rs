@@ -40,7 +40,7 @@ impl Default for ProgramsConfig {
             request_bytes_max: 8 << 20,
             reply_bytes_max: 8 << 20,
             steps_kept: 10_000,
-            while_waiting: WhileWaiting::Overtake,
+            while_waiting: WhileWaiting::Refuse,
         }
     }
 }

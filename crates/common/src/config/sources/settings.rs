@@ -771,9 +771,9 @@ settings! {
     /// Suspend a task to disk and free its process if it waits at least this many milliseconds [default: 1000]
     #[arg(long, value_name = "MS", help_heading = "Tasks")]
     task_park_ms: u64,
-    /// What a run does in a session in which a task waits: `overtake` or `refuse` [default: overtake]
+    /// What a run or a reset does in a session in which a task waits: `refuse` or `overtake` [default: refuse]
     ///
-    /// An overtaken task continues, but its variables and files do not enter the session. Use `refuse` with approvals.
+    /// An overtaken task continues, but its variables and files do not enter the session. Use the same value on all nodes.
     #[arg(long, value_enum, value_name = "ACTION", help_heading = "Tasks", hide_possible_values = true)]
     while_waiting: crate::config::WhileWaiting,
     /// Retain at least this many of a task's latest steps, and at most twice as many [default: 10000]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::cluster::archive::{Restore, majority_is_empty};
-use ::cluster::node::Cluster;
+use ::cluster::node::{ArchiveWait, Cluster};
 use anyhow::Context as _;
 use common::config::{BlobsConfig, BucketConfig, ClusterConfig, Config, S3Durability};
 use runs::metrics;
@@ -15,7 +15,6 @@ use stored_data::archive::{Archive, Target, UploadSchedule};
 use stored_data::archive_progress::ArchiveProgress;
 use stored_data::backup::{BucketRepository, Repository};
 use stored_data::blobs::{BlobOptions, Blobs, BucketStorage};
-use tokio::sync::watch;
 
 use super::data_directory::DataDirectory;
 
@@ -59,10 +58,18 @@ impl BucketParts {
         }))
     }
 
-    /// Watches the index of the last archived log entry. Returns `None` unless writes must wait for the archive.
-    pub fn archived_index(&self) -> Option<watch::Receiver<u64>> {
-        let waits = self.config.durability == S3Durability::Commit;
-        waits.then(|| self.archived.subscribe())
+    /// Returns when writes wait for the archive, or `None` if they never do.
+    pub fn archive_wait(&self) -> Option<ArchiveWait> {
+        let voters_max = match self.config.durability {
+            Some(S3Durability::Period) => return None,
+            Some(S3Durability::Commit) => usize::MAX,
+            // Losing one disk loses the majority of such a cluster, and only the bucket is left.
+            None => 2,
+        };
+        Some(ArchiveWait {
+            archived_index: self.archived.subscribe(),
+            voters_max,
+        })
     }
 
     /// Restores from the bucket if it has data and this node is empty and would otherwise form a new cluster.
@@ -104,7 +111,6 @@ impl BucketParts {
     pub fn archive(&self, cluster: &Cluster, verify_period: Duration) -> anyhow::Result<Archive> {
         let pace = UploadSchedule {
             period: self.config.archive_period,
-            at_once: self.config.durability == S3Durability::Commit,
             verify_period,
         };
         let (bucket, claim) = (Arc::clone(&self.bucket), Arc::clone(&self.claim));

@@ -11,7 +11,6 @@ use runs::readiness::NodeState;
 use runs::run::Runs;
 use service::Services;
 use supervisor::Engine;
-use tokio::sync::watch;
 
 use super::data_directory::DataDirectory;
 
@@ -28,7 +27,7 @@ pub(super) async fn start(
     home: &DataDirectory,
     http: Option<SocketAddr>,
     engine: &Engine,
-    outside: Option<watch::Receiver<u64>>,
+    outside: Option<::cluster::node::ArchiveWait>,
 ) -> anyhow::Result<Cluster> {
     let of = &config.cluster;
     let credentials = of.credentials.load()?;

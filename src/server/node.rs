@@ -240,7 +240,7 @@ async fn start_workers_and_cluster(
             .context("can't start V8")
     };
     let start_cluster = async {
-        let outside = bucket.and_then(blobs::BucketParts::archived_index);
+        let outside = bucket.and_then(blobs::BucketParts::archive_wait);
         cluster::start(config, home, http, &engine, outside).await
     };
     // A node that cannot run code must not join others or restore a bucket. Without either, the order does not matter.

@@ -125,7 +125,7 @@ impl Cluster {
 
     /// Whether a caller's write is acknowledged only after it is archived outside the nodes.
     pub fn waits_for_archive(&self) -> bool {
-        self.0.core.options.outside.is_some()
+        self.0.core.write_policy.waits_for_archive()
     }
 
     /// This node's own state, which may lag behind.

@@ -30,6 +30,7 @@ pub use self::options::{NodeDetails, Options};
 pub use self::phase::{Failure, Phase};
 pub use self::status::{MemberStatus, Role, Status};
 pub(crate) use self::writes::attempt::Attempt;
+pub use self::writes::policy::ArchiveWait;
 pub(crate) use self::writes::policy::WritePolicy;
 pub(crate) use self::writes::propose::COMMAND_BYTES_MAX;
 pub use self::writes::propose::{Committed, Quotas};

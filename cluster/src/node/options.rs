@@ -8,9 +8,9 @@ use base::cluster_settings::Peer;
 use base::cluster_settings::RaftTimings;
 use base::credentials::Credentials;
 use base::ids::NodeName;
-use tokio::sync::watch;
 
 use crate::architecture::Architecture;
+use super::ArchiveWait;
 use crate::state::LEVEL;
 
 /// A node's startup options.
@@ -56,9 +56,8 @@ pub struct Options {
     pub session_idle: Option<Duration>,
     /// Minimum free disk space, in bytes, below which writes are rejected. 0 disables the check.
     pub disk_free_min: u64,
-    /// The last log index that is archived outside the nodes. If set, a caller's write is acknowledged only after its
-    /// entry is archived.
-    pub outside: Option<watch::Receiver<u64>>,
+    /// Set if a caller's write may have to be archived outside the nodes before it is acknowledged.
+    pub outside: Option<ArchiveWait>,
     /// How long a finished task is retained.
     pub task_ttl: Duration,
     /// Maximum number of finished tasks to retain.

@@ -128,7 +128,7 @@ impl Cluster {
             options.disk_free_min,
             segment_bytes,
         );
-        let write_policy = WritePolicy::new(disk.clone(), options.outside.clone());
+        let write_policy = WritePolicy::new(disk.clone(), options.outside.clone(), state.clone());
         let core = Arc::new(Core {
             proposer: Proposer::new(
                 peers.clone(),

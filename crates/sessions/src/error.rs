@@ -154,7 +154,7 @@ pub enum Error {
     Isolated,
     /// Writes wait for the bucket, which this node cannot use.
     #[error(
-        "nothing ran: the bucket is unavailable, and --s3-durability commit needs it for every write"
+        "nothing ran: the bucket is unavailable, and every write waits for it (--s3-durability commit)"
     )]
     ArchiveStalled,
     /// The leader declared this node down, and the node has not registered again yet.

@@ -63,7 +63,7 @@ impl Cluster {
 
     /// Whether writes wait for the archive, and this node cannot use the bucket.
     pub fn is_archive_stalled(&self) -> bool {
-        self.core().options.outside.is_some() && self.bucket_fails()
+        self.bucket_fails() && self.waits_for_archive()
     }
 
     /// Waits until [`Self::is_archive_stalled`] is true.

@@ -167,7 +167,7 @@ impl Archiver {
                 () = stop.cancelled() => break,
                 _ = beat.tick() => {}
                 () = self.progress.demanded() => {}
-                () = self.wait_for_new_entry(), if pace.at_once => {}
+                () = self.wait_for_awaited_entry() => {}
                 // A new leader archives immediately, however long the period is.
                 () = self.wait_for_leadership(), if last_warning.is_none() => {}
             }
@@ -205,8 +205,12 @@ impl Archiver {
         }
     }
 
-    /// Waits for an applied entry that is not archived yet.
-    async fn wait_for_new_entry(&self) {
+    /// Waits for an applied entry that is not archived yet, and that a write may be waiting for.
+    async fn wait_for_awaited_entry(&self) {
+        // A change of the membership can turn the wait on.
+        while !self.cluster.waits_for_archive() {
+            tokio::time::sleep(LEADER_CHECK_PERIOD).await;
+        }
         let Some(end) = self.lead.as_ref().and_then(|lead| lead.end) else {
             // This node was not the leader in the last round.
             return tokio::time::sleep(LEADER_CHECK_PERIOD).await;

@@ -50,10 +50,8 @@ use crate::archive_progress::ArchiveProgress;
 /// When new log entries are uploaded.
 #[derive(Clone, Copy, Debug)]
 pub struct UploadSchedule {
-    /// The interval between uploads.
+    /// The interval between uploads. While writes wait for the archive, entries are uploaded as soon as possible.
     pub period: Duration,
-    /// Whether to upload as soon as possible. Entries applied during an upload are batched into the next request.
-    pub at_once: bool,
     /// The interval at which the whole archive is read back.
     pub verify_period: Duration,
 }

@@ -58,18 +58,17 @@ pub struct BucketConfig {
     pub cache_bytes_max: u64,
     /// How often the log is archived to the bucket.
     pub archive_period: Duration,
-    /// When a write is acknowledged.
-    pub durability: S3Durability,
+    /// When a write is acknowledged. `None` leaves that to the number of voters.
+    pub durability: Option<S3Durability>,
     /// How often the cluster renews its claim on the bucket.
     pub claim_period: Duration,
 }
 
 /// When a write is acknowledged.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum S3Durability {
     /// Once a majority of nodes has it. The bucket receives it within one archive interval.
-    #[default]
     Period,
     /// Once it is also in the bucket.
     Commit,
@@ -134,7 +133,7 @@ fn bucket(settings: &Settings) -> Result<Option<BucketConfig>, Error> {
         cache_directory: settings.cache_dir.clone(),
         cache_bytes_max: cache_mb << 20,
         archive_period: Duration::from_millis(archive_ms),
-        durability: settings.s3_durability.unwrap_or_default(),
+        durability: settings.s3_durability,
         claim_period: Duration::from_secs(claim_secs),
     }))
 }

@@ -358,7 +358,8 @@ settings! {
     #[arg(long, value_name = "MS", help_heading = "Storage")]
     s3_archive_ms: u64,
     /// Choose when a write is acknowledged: `period`, once a majority of nodes has it; `commit`, once it is also in the
-    /// bucket, so that it survives the loss of all nodes. Use the same value on all nodes [default: period]
+    /// bucket, so that it survives the loss of all nodes. Use the same value on all nodes [default: commit with fewer
+    /// than three voters, otherwise period]
     #[arg(long, value_enum, value_name = "WHEN", help_heading = "Storage", hide_possible_values = true)]
     s3_durability: S3Durability,
     /// Renew the cluster's claim on the bucket at this interval, in seconds, at most 5 [default: 5]

@@ -14,6 +14,6 @@ mod survivor;
 pub use self::chunk::{LogAfter, LogChunk, LogChunkError};
 pub use self::contents::SnapshotSummary;
 pub use self::peer_check::majority_is_empty;
-pub use self::restore::{LocalBlob, Restore, RestoredCluster};
+pub use self::restore::{LocalBlob, Restore, RestoredCluster, RestoredTasks};
 pub use self::restore_error::RestoreError;
 pub use self::survivor::SurvivorDirectory;

@@ -17,7 +17,7 @@ use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
 use crate::proto::{self, BlobRecord, PinImport, PutBlob, RemoveNode};
 use crate::state::{
-    CommandPolicy, SnapshotFile, SnapshotWriter, StateHash, StateMachine, StateOptions,
+    CommandPolicy, RestoreHold, SnapshotFile, SnapshotWriter, StateHash, StateMachine, StateOptions,
     StateReader, task_pause_command,
 };
 use crate::types::{Entry, EntryPayload, LeaderId, LogId, Member, Membership, Vote};
@@ -29,7 +29,25 @@ pub struct Restore {
     machine: StateMachine,
     state: StateReader,
     cluster_id: ClusterId,
-    pauses_tasks: bool,
+    tasks: RestoredTasks,
+}
+
+/// Which tasks and schedules of a new cluster wait for `mcp-v8 admin tasks resume`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RestoredTasks {
+    /// None. This repeats no call only if the restored state has every write of the old cluster.
+    Continue,
+    /// Those that are unfinished in the restored state.
+    Hold,
+    /// All, including new ones.
+    PauseAll,
+}
+
+impl RestoredTasks {
+    /// The choice for a state that may lack writes.
+    pub fn of_incomplete_state(pauses_all: bool) -> Self {
+        if pauses_all { Self::PauseAll } else { Self::Hold }
+    }
 }
 
 /// A blob that is stored on the new node.
@@ -52,6 +70,8 @@ pub struct RestoredCluster {
     pub index: u64,
     /// The hash of the state as of that entry.
     pub hash: StateHash,
+    /// Whether the state has unfinished tasks that wait for an operator.
+    pub holds_tasks: bool,
 }
 
 impl Restore {
@@ -91,17 +111,14 @@ impl Restore {
             machine,
             state,
             cluster_id: ClusterId::random(),
-            pauses_tasks: false,
+            tasks: RestoredTasks::Hold,
         })
     }
 
-    /// Sets whether the new cluster starts with its tasks and schedules paused.
+    /// Sets which tasks and schedules of the new cluster wait for an operator.
     #[must_use]
-    pub fn pausing_tasks(self, pauses_tasks: bool) -> Self {
-        Self {
-            pauses_tasks,
-            ..self
-        }
+    pub fn with_tasks(self, tasks: RestoredTasks) -> Self {
+        Self { tasks, ..self }
     }
 
     /// Returns the id that the new cluster will have.
@@ -215,11 +232,16 @@ impl Restore {
                 })
             })
             .collect();
-        let pause = self.pauses_tasks.then(|| task_pause_command(true));
+        let pause = (self.tasks == RestoredTasks::PauseAll).then(|| task_pause_command(true));
+        let hold = match self.tasks {
+            RestoredTasks::Continue => None,
+            _ => self.state.hold_of_unfinished_tasks().await?,
+        };
         let commands = removed
             .chain(held)
             .chain(releases)
             .chain(pause)
+            .chain(hold.is_some().then(|| RestoreHold::command(hold)))
             .chain([crate::leader::Downtime::of_restore(now_ms()).to_command()])
             .map(|kind| {
                 let command = proto::Command {
@@ -259,6 +281,7 @@ impl Restore {
             node,
             index: last.index,
             hash,
+            holds_tasks: hold.is_some(),
         })
     }
 

@@ -55,7 +55,7 @@ impl CommandPolicy {
             Kind::SetNodeDraining(_)          => (NoWait, Allow,  0),
             Kind::RemoveNode(_)               => (NoWait, Allow,  0),
             // Administration. These rows are small and bounded, and an operator needs them during an incident.
-            Kind::SetSetting(setting)         => (Wait,   Allow,  used(setting.name == task_pause::SETTING, TaskPause)),
+            Kind::SetSetting(setting)         => (Wait,   Allow,  setting_level(setting)),
             Kind::PutKey(_)                   => (Wait,   Allow,  Owners.level()),
             Kind::DeleteKey(_)                => (Wait,   Allow,  Owners.level()),
             Kind::PutServerLogin(_)           => (Wait,   Allow,  ServerLogins.level()),
@@ -146,6 +146,11 @@ impl CommandPolicy {
 /// The level of an optional feature, if the command uses it.
 fn used(is_used: bool, feature: Feature) -> u32 {
     if is_used { feature.level() } else { 0 }
+}
+
+fn setting_level(setting: &proto::SetSetting) -> u32 {
+    let holds_tasks = setting.name == task_pause::HOLD_SETTING && !setting.value.is_empty();
+    used(setting.name == task_pause::SETTING, TaskPause).max(used(holds_tasks, RestoredTasks))
 }
 
 fn node_up_level(node: &proto::NodeUp) -> u32 {

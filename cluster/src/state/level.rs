@@ -6,7 +6,7 @@ use crate::proto::{self};
 /// The highest feature level that this binary can apply. Any change to how commands are applied, even a single new
 /// field, needs a new level. A command carries its level and is proposed only once all members have reported support
 /// for it. A node that receives a command above its own level stops instead of diverging.
-pub const LEVEL: u32 = 13;
+pub const LEVEL: u32 = 14;
 
 /// A change to what nodes exchange or apply, which needs the support of all members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,6 +119,8 @@ pub enum Feature {
     FileMoves,
     /// The nodes move an engine's sessions by its policy, and record the outcome with each session.
     MovePolicies,
+    /// A leader holds back the tasks that were unfinished in a restored state.
+    RestoredTasks,
 }
 
 impl Feature {
@@ -171,6 +173,7 @@ impl Feature {
             | Self::ConsoleStreams
             | Self::FileMoves
             | Self::MovePolicies => 13,
+            Self::RestoredTasks => 14,
         }
     }
 }

@@ -65,7 +65,7 @@ pub use self::snapshot_file::{SnapshotFile, SnapshotWriter};
 pub(crate) use self::store::RowVerdict;
 pub use self::store::{CompactionStats, OpenError, SnapshotFault, StoreError};
 pub use self::table::Table;
-pub use self::task_pause::task_pause_command;
+pub use self::task_pause::{RestoreHold, task_pause_command};
 pub(crate) use self::task_queue::{
     Lane, NextTask, NextTasks, NodeIncarnation, QueuePosition, SlotsByOwner, batch_share,
 };

@@ -26,6 +26,8 @@ const LEASE_MS: RangeInclusive<u64> = 1000..=3_600_000;
 const CLAIMED_CALLS: RangeInclusive<u32> = 1..=100;
 /// The delay after another client has won the calls. It bounds the writes of a node whose clock is ahead.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
+/// The end of a hold does not change the task's record, so a claim checks for it at this interval.
+const HOLD_POLL_PERIOD: Duration = Duration::from_secs(1);
 
 /// A client's request for calls.
 #[derive(Clone, Debug)]
@@ -230,7 +232,12 @@ impl Tasks {
             let time_ms = now_ms();
             let mut calls = Vec::new();
             let mut holds_calls = false;
-            if !is_finished && let Some(command) = request.command(&task, time_ms) {
+            // A client may have run the calls of a restored task before the restore.
+            let is_held = self.inner.is_held(&task).await?;
+            if !is_finished
+                && !is_held
+                && let Some(command) = request.command(&task, time_ms)
+            {
                 if self.commit_if_open(caller, id, command).await? {
                     task = self.own_record(caller, id).await?;
                     holds_calls = calls_of(&task)
@@ -254,7 +261,10 @@ impl Tasks {
                     needs_input: question.is_some(),
                 });
             }
-            let wait = remaining.min(until_next_expiry(&task, time_ms));
+            let wait = remaining.min(match is_held {
+                true => HOLD_POLL_PERIOD,
+                false => until_next_expiry(&task, time_ms),
+            });
             // The record is read again after a change and after a timeout alike.
             let _ = tokio::time::timeout(wait, changes.changed()).await;
             task = self.own_record(caller, id).await?;

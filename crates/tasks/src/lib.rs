@@ -231,7 +231,11 @@ impl Tasks {
         let step = steps::last_step(&record);
         let overtaking = self.inner.overtaking_warning(&record).await?;
         let session_warning = overtaking.or_else(|| self.inner.fork_advice(&record));
+        let is_held = self.inner.is_held(&record).await?;
         let mut task = self.render(record)?;
+        if is_held {
+            task.progress.hindrance = Some(parking::HELD_REASON.to_owned());
+        }
         task.code = Some(code);
         task.runs = runs;
         task.progress.warnings.extend(engine_warning);

@@ -1,4 +1,5 @@
 //! Parks the tasks of a suspended engine: each is returned unstarted, which keeps its attempts, inbox and timers.
+//! Also recognizes the tasks that the leader holds back after a restore.
 
 use base::names::Name;
 use cluster::proto::{FinishTask, TaskFailure, TaskRecord};
@@ -8,15 +9,25 @@ use common::util::clock::now_ms;
 use common::util::hex;
 use runs::run::Execution;
 
-use super::Inner;
 use super::end::{blocked_attempt, lost_attempt};
+use super::{Error, Inner};
 
 /// Each retry costs two log entries, so the delay grows to this fraction of the suspension's age, within these bounds.
 const RETRY_AGE_DIVISOR: u64 = 20;
 const RETRY_MS_MIN: u64 = 2000;
 const RETRY_MS_MAX: u64 = 60_000;
 
+/// Why a restored task does not continue.
+pub(super) const HELD_REASON: &str = "the cluster was restored, and this task may already have sent its next calls; it continues \
+                                      after an operator runs `mcp-v8 admin tasks resume`";
+
 impl Inner {
+    /// Whether the task was unfinished in a restored state, and waits for an operator.
+    pub(super) async fn is_held(&self, task: &TaskRecord) -> Result<bool, Error> {
+        let hold = self.cluster.state().restore_hold().await?;
+        Ok(hold.is_some_and(|hold| hold.covers(task)))
+    }
+
     /// Explains why a task cannot run, if the engine of its step, heap, session or workspace is suspended.
     pub(super) async fn suspension_of(&self, task: &TaskRecord) -> Option<String> {
         let state = self.cluster.state();

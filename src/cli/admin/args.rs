@@ -392,7 +392,7 @@ pub enum BackupCommand {
         /// Restore the backup even if it lacks lost blobs; the sessions that need them stay damaged
         #[arg(long)]
         allow_partial: bool,
-        /// Start with all tasks and schedules paused, until `admin tasks resume`
+        /// Pause new tasks too, not only the restored ones, until `admin tasks resume`
         #[arg(long)]
         pause_tasks: bool,
     },
@@ -413,7 +413,7 @@ pub struct RecoverArgs {
     /// Take the blobs that OLD lacks from this data directory, backup or directory of backups; can be repeated
     #[arg(long, value_name = "PATH")]
     pub blobs_from: Vec<PathBuf>,
-    /// Start with all tasks and schedules paused, until `admin tasks resume`
+    /// Pause new tasks too, not only the restored ones, until `admin tasks resume`
     #[arg(long)]
     pub pause_tasks: bool,
     /// Confirm that the other nodes are permanently lost, which this command cannot verify

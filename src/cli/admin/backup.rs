@@ -353,6 +353,7 @@ pub async fn restore(
     if let Some(losses) = &summary.losses {
         eprintln!("mcp-v8: warning: {}", backup::describe_losses(losses));
     }
+    let holds_tasks = restored.holds_tasks;
     let restored = RestoreReport {
         directory,
         cluster_id: restored.cluster_id.to_string(),
@@ -370,15 +371,7 @@ pub async fn restore(
             it.cluster_id
         )
     })?;
-    if pauses_tasks {
-        eprintln!(
-            "mcp-v8: tasks and schedules are paused until you run `mcp-v8 admin tasks resume`"
-        );
-    }
-    eprintln!(
-        "mcp-v8: warning: tasks will continue from their state in the backup. A call that was approved and sent since then \
-         asks for approval again, and approving it sends it twice: check with the receiving service first"
-    );
+    super::tasks::explain_pause(pauses_tasks, holds_tasks);
     eprintln!(
         "mcp-v8: warning: API keys that were revoked after the backup work again, and data that was erased since is back: revoke \
          and erase them again before you admit clients"

@@ -103,6 +103,7 @@ pub async fn recover(form: OutputFormat, args: &RecoverArgs) -> Result<Exit, Adm
         damaged_sessions: &recovered.sessions.damaged,
     };
     print(form, &report, RecoveryReport::text)?;
+    super::tasks::explain_pause(args.pause_tasks, recovered.restored.holds_tasks);
     Ok(match (report.lost_sessions, report.damaged_sessions) {
         ([], []) => Exit::Completed,
         _ => Exit::Failed,

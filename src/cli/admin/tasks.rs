@@ -30,3 +30,18 @@ pub async fn set_paused(
     print(form, &json!({"tasks_paused": paused}), |_| text.to_owned())?;
     Ok(Exit::Completed)
 }
+
+/// Tells the operator which tasks of a restored cluster wait.
+pub fn explain_pause(pauses_all: bool, holds_restored: bool) {
+    if pauses_all {
+        eprintln!(
+            "mcp-v8: tasks and schedules are paused until you run `mcp-v8 admin tasks resume`"
+        );
+    }
+    if holds_restored {
+        eprintln!(
+            "mcp-v8: the unfinished tasks and schedules wait, because the old cluster may already have sent their next \
+             calls: end those that must not run with `mcp-v8 task cancel --force`, then run `mcp-v8 admin tasks resume`"
+        );
+    }
+}

@@ -8,7 +8,7 @@ use cluster::proto::reply::Outcome;
 use cluster::proto::{
     CompactReply, PurgeLogReply, SetTasksPausedReply, SetTasksPausedRequest, TakeSnapshotReply,
 };
-use cluster::state::task_pause_command;
+use cluster::state::{RestoreHold, task_pause_command};
 use service::Services;
 use tonic::{Request, Response};
 
@@ -55,14 +55,21 @@ pub(super) async fn set_tasks_paused(
     } else {
         "resume"
     });
-    let command = task_pause_command(request.get_ref().paused);
-    let deadline = Instant::now() + CHANGE_TIMEOUT;
-    let written = services
-        .cluster
-        .propose(command, Writer::default(), deadline)
-        .await;
-    match written.map_err(propose_failed)?.reply.outcome {
-        Some(Outcome::Done(_)) => Ok(Response::new(SetTasksPausedReply {})),
-        _ => Err(propose_failed(ProposeError::NotMember)),
+    let is_paused = request.get_ref().paused;
+    let mut commands = vec![task_pause_command(is_paused)];
+    if !is_paused {
+        commands.push(RestoreHold::command(None));
     }
+    let deadline = Instant::now() + CHANGE_TIMEOUT;
+    for command in commands {
+        let written = services
+            .cluster
+            .propose(command, Writer::default(), deadline)
+            .await;
+        let outcome = written.map_err(propose_failed)?.reply.outcome;
+        if !matches!(outcome, Some(Outcome::Done(_))) {
+            return Err(propose_failed(ProposeError::NotMember));
+        }
+    }
+    Ok(Response::new(SetTasksPausedReply {}))
 }

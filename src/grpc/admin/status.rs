@@ -69,6 +69,7 @@ pub(super) async fn node_status(services: &Services) -> Reply<NodeStatusReply> {
     }
     reply.voters_target = services.config.cluster.voters.unwrap_or(0) as u64;
     reply.tasks_paused = cluster.state().are_tasks_paused().await.unwrap_or(false);
+    reply.restored_tasks_held = matches!(cluster.state().restore_hold().await, Ok(Some(_)));
     add_bucket_health(services, &mut reply);
     Ok(Response::new(reply))
 }

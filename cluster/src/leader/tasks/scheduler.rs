@@ -15,7 +15,7 @@ use super::{ASSIGN_BATCH_MAX, Assignments, CandidateNode, candidate_nodes};
 use crate::leader::Liveness;
 use crate::proto::{Quota, TaskState};
 use crate::state::{
-    Lane, NextTasks, QueuePosition, SlotsByOwner, StateReader, StoreError, batch_share,
+    Lane, NextTasks, QueuePosition, RestoreHold, SlotsByOwner, StateReader, StoreError, batch_share,
 };
 
 /// How long an owner waits for a free slot before it may use an extra one.
@@ -34,6 +34,8 @@ pub(crate) struct Scheduler {
     last_lost: Option<Arc<str>>,
     /// The owners with due tasks.
     owners: HashMap<Arc<str>, WaitingOwner>,
+    /// Held tasks stay in their queues, and the sweeps reach the tasks behind them.
+    hold: Option<RestoreHold>,
 }
 
 struct WaitingOwner {
@@ -62,6 +64,7 @@ impl Scheduler {
         now_ms: u64,
     ) -> Result<Assignments, StoreError> {
         let mut due = Assignments::new(state);
+        self.hold = state.restore_hold().await?;
         self.fire_schedules(state, now_ms, &mut due).await?;
         let running = state.running_tasks();
         let mut nodes = candidate_nodes(&state.known_nodes(), &running, liveness, Instant::now());
@@ -84,6 +87,7 @@ impl Scheduler {
         let mut add = |owner, candidate| candidates.entry(owner).or_default().push(candidate);
         for id in self.next_lost(lost) {
             match state.task(&id).await? {
+                Some(task) if self.hold.is_some_and(|hold| hold.covers(&task)) => {}
                 Some(task) if task.attempts < task.attempts_max => {
                     add(task.owner.as_str().into(), Candidate::Lost(Box::new(task)));
                 }
@@ -243,11 +247,13 @@ impl Scheduler {
             .due(state, kind, now_ms, ASSIGN_BATCH_MAX)
             .await?;
         for schedule in &schedules {
-            if self.schedules.confirm(state, kind, schedule).await? {
+            if self.schedules.confirm(state, kind, schedule).await?
+                && !is_held(state, self.hold, &schedule.id).await?
+            {
                 due.fire(state, &schedule.id, now_ms).await?;
             }
         }
-        // A schedule stays at the front only if its command has failed.
+        // A schedule stays at the front only if it is held or its command has failed.
         let first = schedules.into_iter().next();
         let is_blocked = first.is_some() && first == self.first_schedule;
         self.schedules.sweep.advance(is_blocked);
@@ -283,12 +289,18 @@ impl Scheduler {
     ) -> Result<(), StoreError> {
         match candidate {
             Candidate::Lost(task) => due.reassign_lost(state, &task, nodes).await,
-            Candidate::Queued(task) => due.start(state, task, nodes).await,
+            Candidate::Queued(task) => {
+                if is_held(state, self.hold, &task.id).await? {
+                    return Ok(());
+                }
+                due.start(state, task, nodes).await
+            }
             Candidate::Suspended(task) => {
                 if self
                     .programs
                     .confirm(state, TaskState::Waiting, &task)
                     .await?
+                    && !is_held(state, self.hold, &task.id).await?
                 {
                     due.wake(state, &task, now_ms, nodes).await?;
                 }
@@ -296,6 +308,15 @@ impl Scheduler {
             }
         }
     }
+}
+
+async fn is_held(
+    state: &StateReader,
+    hold: Option<RestoreHold>,
+    id: &str,
+) -> Result<bool, StoreError> {
+    let Some(hold) = hold else { return Ok(false) };
+    Ok(state.task(id).await?.is_some_and(|task| hold.covers(&task)))
 }
 
 fn free_slots(nodes: &[CandidateNode]) -> usize {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use base::erased::{boxed, spawn_blocking};
 use base::ids::NodeName;
 use bytes::Bytes;
-use cluster::archive::{Restore, RestoreError, RestoredCluster};
+use cluster::archive::{Restore, RestoreError, RestoredCluster, RestoredTasks};
 use storage::{
     BlobId, BlobStore as _, Bucket, BucketError, Claim, ClaimRecord, RetainedBlobs,
     RetainedBlobsError, S3Blobs, StoredBlob,
@@ -30,8 +30,8 @@ pub struct Target<'a> {
     pub name: Option<&'a NodeName>,
     /// The `host:port` at which other nodes reach it. May be empty.
     pub address: &'a str,
-    /// Whether the cluster starts with its tasks and schedules paused.
-    pub pauses_tasks: bool,
+    /// Whether all tasks wait for an operator, or none. Otherwise the restored ones do if writes may be missing.
+    pub pauses_tasks: Option<bool>,
 }
 
 /// Whether a prefix has a cluster's claim or archive. It only lists, because a backup's credentials may not allow reads.
@@ -100,6 +100,11 @@ pub async fn restore(
                 && claimant.cluster_id == source
                 && claimant.archived_index == origin.index
         });
+    let restore = restore.with_tasks(match target.pauses_tasks {
+        Some(true) => RestoredTasks::PauseAll,
+        None if !is_complete => RestoredTasks::Hold,
+        Some(false) | None => RestoredTasks::Continue,
+    });
     let mut retained = match RetainedBlobs::read(bucket, claimant.as_ref()).await {
         Err(
             RetainedBlobsError::Unreadable
@@ -147,6 +152,11 @@ pub async fn restore(
         index = restored.index,
         "restored the cluster under a new cluster id"
     );
+    if restored.holds_tasks {
+        tracing::warn!(
+            "the restored tasks and schedules wait until you run `mcp-v8 admin tasks resume`"
+        );
+    }
     Ok(Some(restored))
 }
 
@@ -222,7 +232,7 @@ async fn restore_archive(
         restore.apply_chunk(&chunk).await?;
         changed_blobs.extend(restore.state().take_changed_blobs().unwrap_or_default());
     }
-    Ok((restore.pausing_tasks(target.pauses_tasks), changed_blobs))
+    Ok((restore, changed_blobs))
 }
 
 /// Returns the blobs that the restored history neither uses nor is known to have given up. Missing entries may need them.

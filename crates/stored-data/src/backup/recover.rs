@@ -56,7 +56,7 @@ pub async fn recover(
         let left = SurvivorDirectory::open(&from)?;
         let name = target.name.unwrap_or_else(|| left.name().clone());
         let restore =
-            Restore::begin(&target.directory, Some(&name))?.pausing_tasks(target.pauses_tasks);
+            Restore::begin(&target.directory, Some(&name))?.with_tasks(cluster::archive::RestoredTasks::of_incomplete_state(target.pauses_tasks));
         runtime.block_on(async {
             restore.install_snapshot(left.snapshot().await?).await?;
             left.log(async |chunk| Ok::<_, Error>(restore.apply_chunk(&chunk.bytes.into()).await?))

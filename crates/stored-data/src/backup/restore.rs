@@ -20,7 +20,7 @@ pub struct Target {
     pub name: Option<NodeName>,
     /// The `host:port` at which other nodes reach it. May be empty.
     pub address: String,
-    /// Whether the cluster starts with its tasks and schedules paused.
+    /// Whether new tasks wait for an operator too. The restored ones always do.
     pub pauses_tasks: bool,
 }
 
@@ -42,7 +42,7 @@ pub async fn restore(
         }
         Repository::require_absent(&target.directory)?;
         let restore = Restore::begin(&target.directory, target.name.as_ref())?
-            .pausing_tasks(target.pauses_tasks);
+            .with_tasks(cluster::archive::RestoredTasks::of_incomplete_state(target.pauses_tasks));
         let blobs = LocalBlobs::open(&target.directory.join("blobs"))?;
         let snapshots = target.directory.join("snapshots");
         let mut held = Vec::new();

@@ -18,10 +18,7 @@ pub(super) fn problems(report: &ClusterReport<'_>, hashes: &[StateHash]) -> Vec<
         pending_backup(report),
         overdue_backup(report),
         failed_backup(report),
-        report
-            .overview
-            .tasks_paused
-            .then(|| TASKS_PAUSED.in_general()),
+        paused_tasks(report),
         stuck_tasks(report),
         state_divergence(hashes),
         net_policy_mismatch(report),
@@ -145,6 +142,17 @@ fn failed_backup(report: &ClusterReport<'_>) -> Option<ClusterProblem> {
     let failure = &backup_health(report)?.failure;
     (!failure.is_empty())
         .then(|| BACKUP_FAILED.in_cluster(format!("{} ({failure})", BACKUP_FAILED.summary)))
+}
+
+fn paused_tasks(report: &ClusterReport<'_>) -> Option<ClusterProblem> {
+    let message = if report.overview.tasks_paused {
+        "all tasks and schedules are paused"
+    } else if report.overview.restored_tasks_held {
+        "the tasks and schedules from before the restore are paused, because they may repeat calls"
+    } else {
+        return None;
+    };
+    Some(TASKS_PAUSED.in_cluster(message.to_owned()))
 }
 
 fn stuck_tasks(report: &ClusterReport<'_>) -> Option<ClusterProblem> {

@@ -47,6 +47,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".mcp_v8.v1.TaskRecord.skipped")
         .boxed(".mcp_v8.v1.TaskRecord.trimmed")
         .boxed(".mcp_v8.v1.IdempotencyRecord.response")
+        // Boxed because most sessions have no allowlists.
+        .boxed(".mcp_v8.v1.CommitHeap.restrictions")
+        .boxed(".mcp_v8.v1.CommitRecord.restrictions")
+        .boxed(".mcp_v8.v1.SessionRecord.first_restrictions")
         .compile_fds(descriptors)?;
     Ok(())
 }

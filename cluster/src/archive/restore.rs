@@ -17,8 +17,8 @@ use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
 use crate::proto::{self, BlobRecord, PinImport, PutBlob, RemoveNode};
 use crate::state::{
-    CommandPolicy, RestoreHold, SnapshotFile, SnapshotWriter, StateHash, StateMachine, StateOptions,
-    StateReader, task_pause_command,
+    CommandPolicy, RestoreHold, SnapshotFile, SnapshotWriter, StateHash, StateMachine,
+    StateOptions, StateReader, task_pause_command,
 };
 use crate::types::{Entry, EntryPayload, LeaderId, LogId, Member, Membership, Vote};
 
@@ -46,7 +46,11 @@ pub enum RestoredTasks {
 impl RestoredTasks {
     /// The choice for a state that may lack writes.
     pub fn of_incomplete_state(pauses_all: bool) -> Self {
-        if pauses_all { Self::PauseAll } else { Self::Hold }
+        if pauses_all {
+            Self::PauseAll
+        } else {
+            Self::Hold
+        }
     }
 }
 

@@ -100,6 +100,7 @@ async fn deletion(
         return Ok(None);
     }
     Ok(Some(Kind::DeleteSession(DeleteSession {
+        closes_name: state.closes_name_of(&session),
         session_id: session.id,
         if_heap: Some(session.heap_id),
         keeps_left: state.all_members_support(Feature::PreviousHeaps),

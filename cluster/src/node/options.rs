@@ -9,8 +9,8 @@ use base::cluster_settings::RaftTimings;
 use base::credentials::Credentials;
 use base::ids::NodeName;
 
-use crate::architecture::Architecture;
 use super::ArchiveWait;
+use crate::architecture::Architecture;
 use crate::state::LEVEL;
 
 /// A node's startup options.

@@ -80,8 +80,9 @@ impl CommandPolicy {
             Kind::CreateSession(create)       => (Wait,   Refuse, create_session_level(create)),
             Kind::CommitHeap(commit)          => (Wait,   Refuse, commit_level(commit)),
             Kind::MoveSession(command)        => (Wait,   Refuse, move_level(command)),
-            Kind::RenameSession(rename)       => (Wait,   Refuse, used(rename.keeps_left, PreviousHeaps)),
-            Kind::DeleteSession(delete)       => (Wait,   Allow,  used(delete.keeps_left, PreviousHeaps)),
+            Kind::RenameSession(rename)       => (Wait,   Refuse, used(rename.keeps_left, PreviousHeaps).max(used(rename.closes_name, HeapAllowlists))),
+            Kind::DeleteSession(delete)       => (Wait,   Allow,  used(delete.keeps_left, PreviousHeaps).max(used(delete.closes_name, HeapAllowlists))),
+            Kind::RestrictHeap(_)             => (Wait,   Refuse, HeapAllowlists.level()),
             Kind::PurgeHeaps(_)               => (Wait,   Allow,  Purges.level()),
             Kind::AddContributors(_)          => (Wait,   Refuse, Contributors.level()),
             // A stateless run needs its marker, and keeps working on a low disk.
@@ -172,6 +173,7 @@ fn commit_level(commit: &proto::CommitHeap) -> u32 {
         .max(used(commit.contributors.is_some(), Contributors))
         .max(used(!commit.blobs.is_empty(), CommitBlobs))
         .max(used(has_compressed_blob, CompressedPacks))
+        .max(used(commit.restrictions.is_some(), HeapAllowlists))
         .max(used(commit.is_dependent, Purges))
         .max(used(!commit.migrated_session_id.is_empty(), Purges))
         .max(used(!commit.packs.is_empty(), Packs))
@@ -183,6 +185,7 @@ fn move_level(command: &proto::MoveSession) -> u32 {
     used(command.keeps_left, PreviousHeaps)
         .max(used(!command.engine_id.is_empty(), EngineMoves))
         .max(used(!command.notice.is_empty(), MovePolicies))
+        .max(used(command.restrictions.is_some(), HeapAllowlists))
 }
 
 fn create_task_level(create: &proto::CreateTask) -> u32 {

@@ -121,6 +121,8 @@ pub enum Feature {
     MovePolicies,
     /// A leader holds back the tasks that were unfinished in a restored state.
     RestoredTasks,
+    /// Heaps have allowlists, a reset narrows a session's, and a run does not recreate a restricted session.
+    HeapAllowlists,
 }
 
 impl Feature {
@@ -173,7 +175,7 @@ impl Feature {
             | Self::ConsoleStreams
             | Self::FileMoves
             | Self::MovePolicies => 13,
-            Self::RestoredTasks => 14,
+            Self::RestoredTasks | Self::HeapAllowlists => 14,
         }
     }
 }

@@ -3,7 +3,9 @@
 //! All rows share one ordered key space: a table number followed by the key within that table. Table numbers and key
 //! layouts are stored on disk and in snapshots, so they must never change meaning.
 
+use base::names::Name;
 use bytes::{BufMut as _, Bytes, BytesMut};
+use sha2::{Digest as _, Sha256};
 
 /// The key of the store's own header, which belongs to no table and does not count as a row.
 pub(super) const HEADER_KEY: [u8; 1] = [0];
@@ -283,6 +285,19 @@ pub(super) fn session(id: &[u8]) -> Bytes {
 /// The key that maps a session name to its id.
 pub(super) fn session_name(name: &str) -> Bytes {
     Table::SessionNames.key(&[name.as_bytes()])
+}
+
+/// The prefix of an owner's closed session names.
+pub(super) fn closed_names(owner: &str) -> Bytes {
+    Table::Meta.key(&[b"closed-name/", owner.as_bytes(), &[0]])
+}
+
+/// The key of an empty row that exists while the last session of this name had allowlists. It holds a hash, so that it
+/// can outlive the erasure of that session.
+pub(super) fn closed_name(name: &str) -> Bytes {
+    let owner = Name::from_stored(name).owner().to_owned();
+    let hash: [u8; 32] = Sha256::digest(name).into();
+    [&closed_names(&owner)[..], &hash[..16]].concat().into()
 }
 
 /// A commit's key.

@@ -53,9 +53,12 @@ impl StateReader {
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
     pub async fn restore_hold(&self) -> Result<Option<RestoreHold>, StoreError> {
-        Ok(self.setting(HOLD_SETTING).await?.map(|setting| RestoreHold {
-            newest_ms: setting.value.parse().unwrap_or(u64::MAX),
-        }))
+        Ok(self
+            .setting(HOLD_SETTING)
+            .await?
+            .map(|setting| RestoreHold {
+                newest_ms: setting.value.parse().unwrap_or(u64::MAX),
+            }))
     }
 
     /// Returns a hold that covers all unfinished tasks, or `None` if there are none.

@@ -1,6 +1,7 @@
-//! The `allow_net` and `allow_tools` lists that restrict a run. Sessions, tasks and requests each contribute some, and
-//! a later one can only narrow what an earlier one allows.
+//! The `allow_net` and `allow_tools` lists that restrict a run. Heaps, sessions, tasks and requests each contribute
+//! some, and a later one can only narrow what an earlier one allows.
 
+use cluster::proto::{HostList, Restrictions};
 use common::config::RunOptions;
 
 /// Maximum number of entries in one `allow_tools` list.
@@ -36,7 +37,43 @@ impl From<&RunOptions> for Allowlists {
     }
 }
 
+impl From<Restrictions> for Allowlists {
+    fn from(stored: Restrictions) -> Self {
+        let plain = |lists: Vec<HostList>| lists.into_iter().map(|list| list.hosts).collect();
+        Self {
+            net: plain(stored.allow_net),
+            tools: plain(stored.allow_tools),
+        }
+    }
+}
+
+impl From<Allowlists> for Restrictions {
+    fn from(allowlists: Allowlists) -> Self {
+        let stored =
+            |lists: Vec<Vec<String>>| lists.into_iter().map(|hosts| HostList { hosts }).collect();
+        Self {
+            allow_net: stored(allowlists.net),
+            allow_tools: stored(allowlists.tools),
+        }
+    }
+}
+
+/// Joins two sets of lists. A history passes the same lists on many times, and they must not pile up.
+fn union(mut lists: Vec<Vec<String>>, others: Vec<Vec<String>>) -> Vec<Vec<String>> {
+    for list in others {
+        if !lists.contains(&list) {
+            lists.push(list);
+        }
+    }
+    lists
+}
+
 impl Allowlists {
+    /// Whether there is no restriction.
+    pub fn is_empty(&self) -> bool {
+        self.net.is_empty() && self.tools.is_empty()
+    }
+
     /// The restrictions of one request.
     pub fn of(allow_net: Option<Vec<String>>, allow_tools: Option<Vec<String>>) -> Self {
         Self {
@@ -77,11 +114,11 @@ impl Allowlists {
     /// Combines two sets of restrictions into one that allows only what both allow.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
-        let net = [&self.net[..], &other.net[..]].concat();
+        let net = union(self.net.clone(), other.net.clone());
         // Without any tool list, the result stays storable by a cluster that does not know tool lists yet.
         let tools = match self.tools.is_empty() && other.tools.is_empty() {
             true => Vec::new(),
-            false => [self.tool_lists(), other.tool_lists()].concat(),
+            false => union(self.tool_lists(), other.tool_lists()),
         };
         Self { net, tools }
     }
@@ -110,7 +147,7 @@ mod tests {
         let both = Allowlists::of(list("a.example"), list("github"));
         assert_eq!(both.and(Allowlists::default()).tool_lists(), [["github"]]);
         assert!(Allowlists::default().tool_lists().is_empty());
-        assert!(hosts_only().and(hosts_only()).tools.is_empty());
+        assert_eq!(hosts_only().and(hosts_only()), hosts_only());
     }
 
     #[test]

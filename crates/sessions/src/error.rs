@@ -69,6 +69,14 @@ pub enum Error {
         /// The name.
         name: String,
     },
+    /// A run would create a session in place of one that had allowlists.
+    #[error(
+        "there is no session {name:?}; the last one had `allow_net` or `allow_tools`, so a run does not create it again"
+    )]
+    NameClosed {
+        /// The name.
+        name: String,
+    },
     /// The owner has no template with this name, and none is shared.
     #[error("there is no template {name:?}")]
     TemplateNotFound {
@@ -355,6 +363,7 @@ impl Error {
         let name = || name.to_owned();
         match refusal.reason() {
             Reason::NotFound => Self::NotFound { name: name() },
+            Reason::NameClosed => Self::NameClosed { name: name() },
             Reason::Exists => Self::Exists { name: name() },
             Reason::Fenced => Self::Moved,
             Reason::Conflict => Self::HeapMismatch,
@@ -432,6 +441,7 @@ impl CallerError for Error {
             | Self::ConflictingImport { .. }
             | Self::Unfit { .. } => ErrorCode::InvalidRequest,
             Self::NotFound { .. }
+            | Self::NameClosed { .. }
             | Self::Replaced { .. }
             | Self::CreatedAndDeleted
             | Self::Deleted => ErrorCode::SessionNotFound,
@@ -487,6 +497,9 @@ impl CallerError for Error {
             ),
             Self::Architecture { .. } => Some(
                 "add a node of that architecture, or move the session to this one with `mcp-v8 session migrate`",
+            ),
+            Self::NameClosed { .. } => Some(
+                "create the session first, with the allowlists that it should have, or use another name",
             ),
             Self::Busy { .. } => Some("nothing was changed: send fewer at once, and retry"),
             Self::Python(error) => error.hint(),

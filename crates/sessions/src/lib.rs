@@ -32,7 +32,8 @@
 //!
 //! Two modules are shared with `runs`:
 //!
-//! * `allowlists`: the hosts and tools that a session or a run may use; `phases`: the timing of a run.
+//! * `allowlists`: the hosts and tools that a session or a run may use; `heap_allowlists`: how heaps carry them.
+//! * `phases`: the timing of a run.
 
 pub mod allowlists;
 mod commit;
@@ -42,6 +43,7 @@ mod erase_cached;
 mod error;
 mod eviction;
 mod fork_warnings;
+mod heap_allowlists;
 mod heap_reuse;
 mod history;
 mod identity;

@@ -31,6 +31,8 @@ pub struct TemplateHeap {
     pub engine: EngineId,
     /// The memory that does not count towards a run's limits.
     pub memory_bytes: u64,
+    /// Whether the heap has allowlists.
+    pub is_restricted: bool,
 }
 
 /// The parts of a run's request that determine its template.
@@ -58,6 +60,7 @@ impl TemplateHeap {
             heap: HeapId(RecordKey::Template(&record.name).id("heap_id", &record.heap_id)?),
             engine: EngineId(RecordKey::Template(&record.name).id("engine_id", &record.engine_id)?),
             memory_bytes: record.memory_bytes,
+            is_restricted: record.is_restricted,
         })
     }
 }
@@ -176,6 +179,7 @@ impl Sessions {
             && !self.is_isolated()
             && let Some(template) = self.template_of(request).await?
         {
+            self.require_open_name(name).await?;
             let caller = Caller::on_behalf_of(request.principal.clone(), request.owner.clone(), "");
             match Box::pin(self.create_on(
                 &caller,

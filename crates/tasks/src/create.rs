@@ -90,7 +90,7 @@ impl Tasks {
     pub(super) async fn create_with_contributors(
         &self,
         caller: &Caller,
-        new: NewTask,
+        mut new: NewTask,
         contributors: Option<Contributors>,
     ) -> Result<CreatedTask, Error> {
         let deadline = caller.deadline();
@@ -101,7 +101,7 @@ impl Tasks {
             Some(_) => digest(&new).to_vec(),
             None => Vec::new(),
         };
-        if let Err(error) = Box::pin(self.admit(caller, &new)).await {
+        if let Err(error) = Box::pin(self.admit(caller, &mut new)).await {
             // A retry gets its task even if, for example, its template has been deleted since.
             let key = new.request.idempotency_key.as_deref();
             if !self.is_retry(caller, KEY_SCOPE, key, &digest).await? {
@@ -160,7 +160,9 @@ impl Tasks {
     }
 
     /// Makes the checks whose result can change between a request and its retry.
-    async fn admit(&self, caller: &Caller, new: &NewTask) -> Result<(), Error> {
+    async fn admit(&self, caller: &Caller, new: &mut NewTask) -> Result<(), Error> {
+        self.bind_to_restricted_session(caller, new).await?;
+        let new = &*new;
         let inner = &*self.inner;
         inner.require_approval_support(&new.request)?;
         inner.executions.require_python_node(&new.request).await?;
@@ -187,6 +189,30 @@ impl Tasks {
             });
         }
         inner.require_valid_syntax(new).await
+    }
+
+    /// Ties a task to the id of its session if that has allowlists, so that it never runs in another of the same name.
+    async fn bind_to_restricted_session(
+        &self,
+        caller: &Caller,
+        new: &mut NewTask,
+    ) -> Result<(), Error> {
+        let request = &mut new.request;
+        let (Some(Target::Session(name)), None) = (&request.target, &request.session_id) else {
+            return Ok(());
+        };
+        let state = self.inner.cluster.linearizable(caller.deadline()).await?;
+        match state.session_by_name(name).await? {
+            Some(session) if session.is_restricted() => {
+                request.session_id = Some(common::util::hex::encode(&session.id));
+            }
+            Some(_) => {}
+            None => {
+                let sessions = self.inner.executions.sessions()?;
+                sessions.require_open_name(name).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Whether the same request was already committed with this key. Proposing it again then changes nothing.

@@ -216,9 +216,16 @@ pub(super) fn not_run(task: &TaskRecord, error: &Error) -> FinishTask {
     if code == ErrorCode::PythonUnavailable || (task.program.is_some() && !is_transient(code)) {
         return blocked_attempt(task, failure);
     }
-    // A retry would create a missing session, unless the task requires the id of the deleted one.
-    let has_lost_session =
-        code == ErrorCode::SessionNotFound && super::record::has_session_id(task);
+    // A retry would create a missing session, unless the task requires the id of the deleted one, or that was restricted.
+    let is_name_closed = matches!(
+        error,
+        Error::Session(sessions::Error::NameClosed { .. })
+            | Error::Run(runs::run::Error::Session(
+                sessions::Error::NameClosed { .. }
+            ))
+    );
+    let has_lost_session = is_name_closed
+        || (code == ErrorCode::SessionNotFound && super::record::has_session_id(task));
     if !is_permanent_error(code) && !has_lost_session {
         let unbegun = is_transient(code);
         return lost_attempt(task, TaskFailure { unbegun, ..failure }, false);

@@ -19,7 +19,7 @@
 
 use super::{
     Abort, Context, Outcome, Transaction, View, blobs, contributors, done, garbage, idempotency,
-    limits, owners, programs, refuse, refuse_as, require, tasks, templates,
+    limits, owners, programs, refuse, refuse_as, require, restrictions, tasks, templates,
 };
 use crate::proto::{self, CommitRecord, ImageRecord, Reason, SessionRecord};
 use crate::state::table;
@@ -238,6 +238,7 @@ fn record<V: View>(
         trimmed_runs: command.trimmed_runs,
         is_dependent: command.is_dependent,
         migrated_session_id: command.migrated_session_id,
+        restrictions: command.restrictions,
         ..CommitRecord::default()
     };
     if references == 0 {
@@ -286,6 +287,7 @@ fn is_valid(command: &proto::CommitHeap) -> bool {
         && command.reply.len() <= limits::REPLY_BYTES_MAX
         && command.code.len() <= limits::CODE_BYTES_MAX
         && limits::text(&command.language)
+        && (command.restrictions.as_deref()).is_none_or(restrictions::are_valid)
         && limits::text(&command.idempotency_key)
         && limits::digest(&command.request_digest)
 }

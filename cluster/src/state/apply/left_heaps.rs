@@ -5,6 +5,7 @@
 
 use super::{Context, StoreError, Transaction, View};
 use crate::proto::{LeftBy, LeftHeapRecord, SessionRecord};
+use crate::state::Feature;
 use crate::state::table::{self, Table};
 
 /// Records the session's current heap before the session is moved or deleted.
@@ -22,7 +23,11 @@ pub(super) fn record_previous_heap<V: View>(
         table::left_heap_age(context.time_ms, &key),
         bytes::Bytes::new(),
     )?;
+    let keeps_lists = left_by != LeftBy::Reset
+        && session.is_restricted()
+        && context.level >= Feature::HeapAllowlists.level();
     let record = LeftHeapRecord {
+        restrictions: keeps_lists.then(|| session.restrictions()),
         name: session.name.clone(),
         session_id: session.id.clone(),
         heap_id: session.heap_id.clone(),

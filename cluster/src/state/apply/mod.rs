@@ -36,6 +36,7 @@ mod packages;
 mod programs;
 mod purge;
 mod quorum;
+mod restrictions;
 mod schedules;
 mod server_logins;
 mod sessions;
@@ -334,6 +335,7 @@ fn dispatch<V: View>(
         Kind::PinImport(command) => import_pins::pin(rows, context, command),
         Kind::RefreshAgent(command) => agent_projects::refresh(rows, context, command),
         Kind::RecordApply(command) => agent_projects::record_apply(rows, context, command),
+        Kind::RestrictHeap(command) => restrictions::restrict_heap(rows, &command),
         Kind::AddContributors(command) => contributors::add(rows, context, &command),
         Kind::AcknowledgeNotifications(command) => notifications::acknowledge(rows, command),
         Kind::PutKey(command) => keys::put(rows, context, command),

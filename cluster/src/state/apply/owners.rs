@@ -215,6 +215,10 @@ fn session<V: View>(
     let name_key = table::session_name(after.as_stored());
     let taken = rows.contains(&name_key)?;
     require(!taken, Reason::Exists)?;
+    if super::restrictions::may_close_names(rows)? {
+        super::restrictions::close_name(rows, &record)?;
+    }
+    super::restrictions::open_name(rows, after.as_stored())?;
     rows.delete(&table::session_name(before.as_stored()))?;
     rows.put_bytes(name_key, record.id.clone().into())?;
     refund(rows, before.owner(), Charge::SESSION)?;

@@ -25,13 +25,14 @@
 //! | | otherwise | deletes the session and its name; its commits are left to garbage collection |
 //!
 //! With `keeps_left`, the previous heap of a moved, deleted or replaced session is recorded (see `left_heaps`).
+//! `restrictions` describes what these commands do with allowlists.
 
 use base::names::Name;
 
 use super::owners::Charge;
 use super::{
     Abort, Context, Outcome, Transaction, View, done, engines, garbage, idempotency, left_heaps,
-    limits, nodes, owners, refuse, refuse_as, require,
+    limits, nodes, owners, refuse, refuse_as, require, restrictions,
 };
 use crate::proto::{self, CommitRecord, EngineState, LeftBy, Reason, SessionRecord};
 use crate::state::{Feature, table};
@@ -57,6 +58,8 @@ pub(super) fn claim<V: View>(
         None => {
             let fits = limits::random_id(&command.session_id) && limits::id(&command.engine_id);
             require(fits, Reason::Invalid)?;
+            let is_closed = rows.contains(&table::closed_name(&command.name))?;
+            require(!is_closed, Reason::NameClosed)?;
             let Some(engine) = engines::get(rows, &command.engine_id)? else {
                 return refuse(Reason::NotFound);
             };
@@ -144,6 +147,7 @@ pub(super) fn create<V: View>(
     garbage::hold(rows, &command.heap_id)?;
     owners::charge(rows, context, context.owner, Charge::SESSION)?;
     rows.put_bytes(name_key, command.session_id.clone().into())?;
+    restrictions::open_name(rows, &command.name)?;
     idempotency::remember(rows, context, &request, &command.session_id)?;
     if command.idle_secs > 0 {
         rows.put_bytes(table::idle_timeouts_used(), bytes::Bytes::new())?;
@@ -203,6 +207,9 @@ pub(super) fn move_to<V: View>(
         left_heaps::record_previous_heap(rows, context, &left, LeftBy::Reset)?;
     }
     garbage::release(rows, &record.heap_id, context.time_ms)?;
+    if let Some(added) = &command.restrictions {
+        restrictions::narrow_session(&mut record, added)?;
+    }
     record.heap_id = command.heap_id;
     record.migration_obstacle.clear();
     record.move_notice = command.notice;
@@ -259,11 +266,18 @@ pub(super) fn rename<V: View>(
             if command.keeps_left {
                 left_heaps::record_previous_heap(rows, context, &other, LeftBy::Replacement)?;
             }
+            if command.closes_name {
+                restrictions::keep_with_head(rows, &other)?;
+            }
             garbage::release(rows, &other.heap_id, context.time_ms)?;
             owners::refund(rows, context.owner, Charge::SESSION)?;
         }
         rows.delete(&other_key)?;
     }
+    if command.closes_name {
+        restrictions::close_name(rows, &record)?;
+    }
+    restrictions::open_name(rows, &command.name)?;
     rows.delete(&table::session_name(&record.name))?;
     rows.put_bytes(name_key, command.session_id.into())?;
     record.name = command.name;
@@ -314,6 +328,10 @@ pub(super) fn delete<V: View>(
     require(stands, Reason::Conflict)?;
     if command.keeps_left {
         left_heaps::record_previous_heap(rows, context, &record, LeftBy::Deletion)?;
+    }
+    if command.closes_name {
+        restrictions::keep_with_head(rows, &record)?;
+        restrictions::close_name(rows, &record)?;
     }
     garbage::release(rows, &record.heap_id, context.time_ms)?;
     let name = Name::from_stored(&record.name);

@@ -50,6 +50,7 @@ pub(super) fn put<V: View>(
     let record = TemplateRecord {
         name: command.name,
         heap_id: command.heap_id,
+        is_restricted: commit.restrictions.is_some(),
         engine_id: commit.engine_id,
         memory_bytes: command.memory_bytes,
         shared: command.shared,

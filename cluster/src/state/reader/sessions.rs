@@ -15,6 +15,24 @@ use crate::state::store::StoreError;
 use crate::state::table::{self, Table};
 
 impl StateReader {
+    /// Whether the last session of this name had allowlists, so that a run must not create another.
+    ///
+    /// # Errors
+    /// Fails if the database cannot be read.
+    #[boxed]
+    pub async fn is_name_closed(&self, name: &Name) -> Result<bool, StoreError> {
+        let row = self.get(table::closed_name(name.as_stored())).await?;
+        Ok(row.is_some())
+    }
+
+    /// Whether the command that takes a session's name away should close it. Only a cluster with restricted sessions
+    /// needs the feature, so that others can still be downgraded.
+    pub fn closes_name_of(&self, session: &SessionRecord) -> bool {
+        let feature = crate::state::Feature::HeapAllowlists;
+        (session.is_restricted() || self.applied_level() >= feature.level())
+            && self.all_members_support(feature)
+    }
+
     /// Looks up a session by id.
     ///
     /// # Errors

@@ -68,6 +68,7 @@ pub fn commit(fence: u64, heap: u64, parent: u64) -> proto::CommitHeap {
         blobs: Vec::new(),
         is_dependent: false,
         migrated_session_id: Vec::new(),
+        restrictions: None,
     }
 }
 

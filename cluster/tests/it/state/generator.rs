@@ -260,6 +260,7 @@ pub fn prelude() -> Vec<Kind> {
             session_id: id(1),
             if_heap: None,
             keeps_left: false,
+            closes_name: false,
         }),
         Kind::CreateSession(create_session(2, 1)),
         Kind::MoveSession(proto::MoveSession {
@@ -269,12 +270,14 @@ pub fn prelude() -> Vec<Kind> {
             engine_id: Vec::new(),
             keeps_left: false,
             notice: String::new(),
+            restrictions: None,
         }),
         Kind::RenameSession(proto::RenameSession {
             session_id: id(2),
             name: "session-2b".to_owned(),
             replace: false,
             keeps_left: false,
+            closes_name: false,
         }),
         Kind::CommitHeap(branch(2, 1)),
         Kind::PutBlob(proto::PutBlob {
@@ -340,6 +343,7 @@ pub fn prelude() -> Vec<Kind> {
             engine_id: id(1),
             keeps_left: false,
             notice: String::new(),
+            restrictions: None,
         }),
         Kind::AssignTask(assign(4, 2, 1)),
         Kind::CommitHeap(proto::CommitHeap {
@@ -362,6 +366,7 @@ pub fn prelude() -> Vec<Kind> {
             engine_id: Vec::new(),
             keeps_left: true,
             notice: String::new(),
+            restrictions: None,
         }),
         Kind::CreateSession(create_session(4, 3)),
         Kind::RenameSession(proto::RenameSession {
@@ -369,11 +374,13 @@ pub fn prelude() -> Vec<Kind> {
             name: "session-3".to_owned(),
             replace: true,
             keeps_left: true,
+            closes_name: false,
         }),
         Kind::DeleteSession(proto::DeleteSession {
             session_id: id(4),
             if_heap: None,
             keeps_left: true,
+            closes_name: false,
         }),
         Kind::PutKey(proto::PutKey {
             name: "key".to_owned(),
@@ -546,6 +553,7 @@ fn random_command(draws: &mut SeededRng) -> Kind {
             session_id: id(few),
             if_heap: draws.once_in(2).then(|| id(1 + draws.below(7))),
             keeps_left: draws.once_in(2),
+            closes_name: false,
         }),
         12 => Kind::CreateTask(proto::CreateTask {
             parent_heap: match draws.once_in(2) {
@@ -586,12 +594,14 @@ fn random_command(draws: &mut SeededRng) -> Kind {
             },
             keeps_left: draws.once_in(2),
             notice: String::new(),
+            restrictions: None,
         }),
         20 => Kind::RenameSession(proto::RenameSession {
             session_id: id(few),
             name: format!("session-{}", draws.below(8)),
             replace: draws.once_in(2),
             keeps_left: draws.once_in(2),
+            closes_name: false,
         }),
         22 => Kind::CollectGarbage(proto::CollectGarbage {
             heaps_before_ms: 1_700_000_000_000 + draws.below(4000),

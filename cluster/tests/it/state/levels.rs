@@ -111,6 +111,7 @@ async fn session_changes_engine_only_when_one_is_given() {
             engine_id,
             keeps_left: false,
             notice: String::new(),
+            restrictions: None,
         })
     };
     // At the base level, a session cannot change its engine.

@@ -126,11 +126,13 @@ fn random_command(draws: &mut SeededRng, owner: &str) -> Kind {
             name: name("session", other),
             replace: draws.once_in(2),
             keeps_left: true,
+            closes_name: false,
         }),
         4 => Kind::DeleteSession(proto::DeleteSession {
             session_id: id(few),
             if_heap: None,
             keeps_left: true,
+            closes_name: false,
         }),
         5 => Kind::PutTag(proto::PutTag {
             name: name("tag", few),

@@ -7,6 +7,7 @@ use base::erased::boxed;
 use cluster::architecture::Architecture;
 use cluster::node::ProposeError;
 use cluster::state::Feature;
+use common::caller::Caller;
 use common::error_code::{CallerError as _, ErrorCode};
 use egress::StoredJournal;
 use futures::future::BoxFuture;
@@ -108,12 +109,15 @@ impl Executions {
         let _relay = self.relay_guard();
         let replayed = replayed.filter(|_| request.target.is_some());
         let principal = request.principal.clone();
+        let replayed = replayed.map(|heap| (heap, request.owner.clone()));
         let execution = self
             .dispatch(request, routing, wait, Origin::Client)
             .await?;
-        if let Some(original) = replayed {
+        if let Some((original, owner)) = replayed {
             Box::pin(self.copy_template_mark(original, &execution)).await;
             Box::pin(self.copy_contributors(&principal, original, &execution)).await?;
+            let caller = Caller::on_behalf_of(principal, owner, "");
+            self.copy_allowlists(&caller, original, &execution).await?;
         }
         Ok(execution)
     }
@@ -177,7 +181,8 @@ impl Executions {
                 .await;
         }
         let heap = step.or(template.map(|start| start.template.heap));
-        let lock = self.sessions()?.program_lock(heap).await?;
+        let session = request.program.as_ref().and_then(|start| start.session_id);
+        let lock = self.sessions()?.program_lock(heap, session).await?;
         Box::pin(
             self.runs
                 .run_from(None, request, routing, Some(lock), None, wait),

@@ -3,15 +3,17 @@
 use std::time::{Duration, Instant};
 
 use base::erased::boxed;
+use cluster::node::ProposeError;
 use cluster::peers::Purpose;
 use cluster::proto::forward_client::ForwardClient;
 use cluster::proto::forward_request::Call;
 use cluster::proto::{AwaitApplied, ForwardRequest};
+use common::caller::Caller;
 use futures::future::join_all;
 use sessions::{HeapId, TemplateHeap};
 
 use super::Executions;
-use crate::run::{Error, Execution, ExecutionRequest, TemplateStart};
+use crate::run::{Allowlists, Error, Execution, ExecutionRequest, Status, TemplateStart};
 
 /// How long the writer of a template waits for the other nodes.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,10 +28,17 @@ impl Executions {
             return Ok(None);
         }
         let sessions = self.sessions()?;
-        let template = sessions.template_of(request.template_request()).await?;
-        Ok(template.map(|template| TemplateStart {
+        let Some(template) = sessions.template_of(request.template_request()).await? else {
+            return Ok(None);
+        };
+        let mut allowlists = Allowlists::default();
+        if template.is_restricted {
+            allowlists = sessions.allowlists_at(Some(template.heap)).await?;
+        }
+        Ok(Some(TemplateStart {
             sessions: sessions.clone(),
             template,
+            allowlists,
         }))
     }
 
@@ -49,13 +58,38 @@ impl Executions {
             self.prepare_replay(&mut request, heap).await?;
         }
         let lock = self.sessions()?.setup_lock(base).await?;
-        let principal = request.principal.clone();
+        let (principal, owner) = (request.principal.clone(), request.owner.clone());
         let execution = self.runs.run(request, Some(lock), None).await?;
         if let Some(original) = replayed {
             self.copy_template_mark(original, &execution).await;
             Box::pin(self.copy_contributors(&principal, original, &execution)).await?;
+            let caller = Caller::on_behalf_of(principal, owner, "");
+            self.copy_allowlists(&caller, original, &execution).await?;
         }
         Ok(execution)
+    }
+
+    /// Gives the heap of a replay the allowlists of `original`, whose data it has.
+    #[boxed]
+    pub(super) async fn copy_allowlists(
+        &self,
+        caller: &Caller,
+        original: HeapId,
+        replay: &Execution,
+    ) -> Result<(), Error> {
+        // A discarded run reports the heap that it started from, which may be shared.
+        let is_completed = replay.reply.status == Status::Completed;
+        let position = replay.position.as_ref();
+        let committed = position.filter(|position| is_completed || position.parent.is_some());
+        let Some(heap) = committed.and_then(|position| position.heap) else {
+            return Ok(());
+        };
+        let copied = self.sessions()?.copy_allowlists(caller, original, heap);
+        copied.await.map_err(|error| {
+            tracing::warn!(%original, %error, "cannot record the allowlists of a replay");
+            // The run is committed, so the error must not claim that nothing was done.
+            sessions::Error::from(ProposeError::Unknown).into()
+        })
     }
 
     /// If `original` was a template, gives the runs after its replay the same limits. The replay is already committed,

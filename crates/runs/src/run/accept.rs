@@ -135,6 +135,7 @@ impl Runs {
         let scope = super::RunScope {
             request: &request,
             lock: lock.as_ref(),
+            template_allowlists: template.as_ref().map(|start| &start.allowlists),
             workspace: &workspace,
             grant: grant.as_deref(),
         };

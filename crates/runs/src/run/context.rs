@@ -73,6 +73,7 @@ impl RunContext {
             lock,
             workspace,
             grant,
+            ..
         } = *scope;
         let policy = match grant {
             Some(grant) => scope

@@ -44,6 +44,8 @@ pub struct RunScope<'a> {
     pub request: &'a ExecutionRequest,
     /// The run's place in the queue of its session or heap, if it has one.
     pub lock: Option<&'a SessionLock>,
+    /// The lists of the template that a stateless run starts from.
+    pub template_allowlists: Option<&'a Allowlists>,
     /// The execution's files. Keep only a `Weak`, because an operation is retained with the finished execution.
     pub workspace: &'a Arc<Workspace>,
     /// Set if the run has a stdio client's access, which may exclude features that the node has.
@@ -51,16 +53,17 @@ pub struct RunScope<'a> {
 }
 
 impl RunScope<'_> {
-    /// The restrictions of the session, the task and the request together.
+    /// The restrictions of the session, heap or template, the task and the request together.
     pub fn allowlists(&self) -> Allowlists {
         let request = self.request;
         let inherited = request.program.as_ref().map(|program| program.allowlists());
         Allowlists::from(&request.options)
             .and(inherited.unwrap_or_default())
             .and(self.lock.map(SessionLock::allowlists).unwrap_or_default())
+            .and(self.template_allowlists.cloned().unwrap_or_default())
     }
 
-    /// The `allow_net` lists of the session and the request. A host must be allowed by every list.
+    /// The `allow_net` lists of the session, heap or template, and of the request. A host must be allowed by every list.
     pub fn host_lists(&self) -> impl Iterator<Item = &[String]> {
         (self.lock.map_or(&[][..], SessionLock::allow_net).iter())
             .chain(
@@ -68,6 +71,11 @@ impl RunScope<'_> {
                     .program
                     .iter()
                     .flat_map(|program| &program.allow_net),
+            )
+            .chain(
+                self.template_allowlists
+                    .into_iter()
+                    .flat_map(|lists| &lists.net),
             )
             .chain(&self.request.options.allow_net)
             .map(Vec::as_slice)

@@ -17,6 +17,8 @@ use super::record::ExecutionRecord;
 pub struct TemplateStart {
     pub sessions: Sessions,
     pub template: TemplateHeap,
+    /// The lists of the template's heap.
+    pub allowlists: super::Allowlists,
 }
 
 impl TemplateStart {

@@ -206,6 +206,7 @@ impl Templates {
             let engine_id = sessions.commit_at(heap).await?.engine_id;
             sessions.require_allowed_engine(&engine_id).await?;
         }
+        sessions.copy_allowlists(caller, heap, heap).await?;
         let same_heap_preload = (previous.heap_id == heap.0).then_some(previous.preload);
         let put = Kind::PutTemplate(PutTemplate {
             name: caller.name(name).as_stored().to_owned(),

@@ -71,6 +71,9 @@ impl Chat {
             Err(sessions::Error::NotFound { .. }) => {}
             found => return found.map(drop),
         }
+        sessions
+            .require_open_name(&self.caller.name(self.session()))
+            .await?;
         let options = SessionOptions {
             idle_secs: Some(idle_secs),
             ..SessionOptions::default()

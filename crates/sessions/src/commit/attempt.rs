@@ -109,6 +109,10 @@ impl Attempt {
             _permit,
         } = self;
         let inner = Arc::clone(&lock.sessions.inner);
+        let mut allowlists = lock.allowlists();
+        if let Some(session) = run.migrated_session {
+            allowlists = allowlists.and(Box::pin(inner.allowlists_of_session(session)).await?);
+        }
         let engine = process.session.engine().id();
         let pinned_heap = lock.heap().filter(|_| process.session.is_pinned());
         let attempt = fork.attach(&mut process.session);
@@ -146,6 +150,7 @@ impl Attempt {
             language: run.request.language,
             principal: &run.principal,
             contributors: None,
+            allowlists,
             trimmed_runs: 0,
             is_copy: run.is_replay,
             migrated_session: run.migrated_session,

@@ -32,6 +32,7 @@ use super::types::HeapIdInputs;
 use super::{
     Error, Fence, HeapId, Inner, Reply, Scope, SessionClaim, SessionId, StatefulRun, TaskFence,
 };
+use crate::allowlists::Allowlists;
 
 /// Time limit for one commit attempt. A retry proposes the same commit, so at most one attempt takes effect.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -57,6 +58,8 @@ pub(super) struct PendingCommit<'a> {
     pub principal: &'a str,
     /// The contributors that the cluster cannot derive from the principal, the parent and the task.
     pub contributors: Option<Contributors>,
+    /// The lists that the new heap carries.
+    pub allowlists: Allowlists,
     /// The number of earlier runs that the delta of an imported commit also covers.
     pub trimmed_runs: u64,
     /// Whether the commit comes from an export or a replay.
@@ -295,6 +298,7 @@ impl Inner {
             packs,
             step,
             contributors: pending.contributors,
+            restrictions: self.storable(pending.allowlists).map(Box::new),
             trimmed_runs: pending.trimmed_runs,
             is_dependent,
             migrated_session_id: pending

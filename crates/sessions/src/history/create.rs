@@ -6,7 +6,7 @@ use std::time::Instant;
 use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
-use cluster::proto::{CreateSession, HostList, SessionRecord};
+use cluster::proto::{CreateSession, HostList, Restrictions, SessionRecord};
 use cluster::state::{Feature, are_labels};
 use common::caller::Caller;
 use stored_data::internal_error::BrokenInvariant;
@@ -63,14 +63,7 @@ pub(crate) fn hosts(lists: Vec<HostList>) -> Vec<Vec<String>> {
 
 /// Reads the restrictions in a session's record.
 pub(crate) fn allowlists_of(record: &SessionRecord) -> Allowlists {
-    Allowlists {
-        net: hosts(record.allow_net.clone()),
-        tools: hosts(record.allow_tools.clone()),
-    }
-}
-
-fn stored(lists: Vec<Vec<String>>) -> Vec<HostList> {
-    lists.into_iter().map(|hosts| HostList { hosts }).collect()
+    record.restrictions().into()
 }
 
 impl Sessions {
@@ -144,10 +137,15 @@ impl Sessions {
         let deadline = caller.deadline();
         self.inner.cluster.linearizable(deadline).await?;
         self.require_heap_access(&caller.owner, heap).await?;
+        let mut options = options.unwrap_or_default();
+        let undone = self
+            .allowlists_of_deleted(&caller.name(&name), heap)
+            .await?;
+        options.allowlists = options.allowlists.and(undone);
         let begins = InitialState {
             heap: Some(heap),
             engine_id: self.commit_at(heap).await?.engine_id,
-            options: options.unwrap_or_default(),
+            options,
         };
         self.create_at(caller, &name, begins, deadline).await
     }
@@ -177,6 +175,8 @@ impl Sessions {
             .member_below(Feature::SessionIdentity)
             .is_none();
         let key = options.key.filter(|_| stores_keys).unwrap_or_default();
+        let inherited = self.allowlists_at(heap).await?;
+        let restrictions = Restrictions::from(options.allowlists.and(inherited));
         let name = caller.name(name);
         let mut session_id = vec![0; 16];
         getrandom::fill(&mut session_id).expect("the kernel provides random bytes");
@@ -185,8 +185,8 @@ impl Sessions {
             name: name.as_stored().to_owned(),
             heap_id: HeapId::to_record(heap),
             engine_id,
-            allow_net: stored(options.allowlists.net),
-            allow_tools: stored(options.allowlists.tools),
+            allow_net: restrictions.allow_net,
+            allow_tools: restrictions.allow_tools,
             persist_tmp: options.persist_tmp,
             labels: options.labels,
             idle_secs: options.idle_secs.unwrap_or(0),

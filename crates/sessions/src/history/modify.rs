@@ -12,12 +12,13 @@ use common::caller::{Caller, Owner};
 use stored_data::proposal::Proposal;
 use supervisor::EngineId;
 
+use super::create::allowlists_of;
 use crate::ownership::check_name;
 use crate::{Error, HeapId, Point, SessionInfo, Sessions};
 
 impl Sessions {
     /// Moves a session to a point in its history or to any other heap, and switches it to that heap's engine. A run
-    /// in progress is discarded.
+    /// in progress is discarded. The session keeps its allowlists, and gains those of the heap.
     ///
     /// # Errors
     /// Fails if the session or point does not exist, the head is not `if_heap`, a task waits in the session, or the
@@ -53,7 +54,10 @@ impl Sessions {
         if !engine_id.is_empty() {
             self.require_may_enter_engine(&record, &engine_id).await?;
         }
+        let own = allowlists_of(&record);
+        let narrowed = own.clone().and(self.allowlists_at(heap).await?);
         let reset = Kind::MoveSession(MoveSession {
+            restrictions: (narrowed != own).then(|| narrowed.into()),
             session_id: record.id,
             heap_id: HeapId::to_record(heap),
             if_heap: if_heap.map(|heap| heap.0.to_vec()),
@@ -85,6 +89,7 @@ impl Sessions {
             engine_id: engine.0.to_vec(),
             keeps_left: self.supports_reflog(),
             notice,
+            restrictions: None,
         });
         self.write(caller, command, &name, heap, caller.deadline())
             .await
@@ -130,7 +135,12 @@ impl Sessions {
         check_name(&to)?;
         let record = self.record(caller, name).await?;
         let to = caller.name(&to);
+        let state = self.inner.cluster.state();
+        let replaced = state.session_by_name(&to).await?;
+        let closes_name = state.closes_name_of(&record)
+            || replaced.is_some_and(|replaced| state.closes_name_of(&replaced));
         let rename = Kind::RenameSession(RenameSession {
+            closes_name,
             session_id: record.id,
             name: to.as_stored().to_owned(),
             replace,
@@ -172,6 +182,7 @@ impl Sessions {
         let (name, deadline) = (caller.name(name), caller.deadline());
         let record = self.record(caller, name.plain()).await?;
         let delete = Kind::DeleteSession(DeleteSession {
+            closes_name: self.inner.cluster.state().closes_name_of(&record),
             session_id: record.id,
             if_heap: None,
             keeps_left: self.supports_reflog(),

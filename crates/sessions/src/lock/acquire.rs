@@ -12,10 +12,20 @@ use crate::{Error, HeapId, SessionId, Sessions, Target, TemplateHeap};
 
 impl Sessions {
     /// Returns a lock for a durable program with private state, starting at its last step or from an empty heap.
+    /// `session` is the one in which the program started.
     ///
     /// # Errors
     /// Fails if this node first has to agree with the cluster on its engine, and cannot.
-    pub async fn program_lock(&self, heap: Option<HeapId>) -> Result<SessionLock, Error> {
+    pub async fn program_lock(
+        &self,
+        heap: Option<HeapId>,
+        session: Option<SessionId>,
+    ) -> Result<SessionLock, Error> {
+        let mut allowlists = self.allowlists_for_run(heap).await?;
+        // A step from before level 14 has no lists.
+        if let Some(session) = session.filter(|_| allowlists.is_empty()) {
+            allowlists = self.inner.allowlists_of_session(session).await?;
+        }
         let engine = match heap {
             None => self.current_engine().await?.0.to_vec(),
             Some(_) => Vec::new(),
@@ -28,11 +38,13 @@ impl Sessions {
         Ok(SessionLock {
             sessions: self.clone(),
             kind: Kind::Private(Box::new(state)),
+            allowlists,
         })
     }
 
     /// Returns a lock for the run that builds a template, from `base` or from an empty heap in this node's engine.
     pub async fn setup_lock(&self, base: Option<TemplateHeap>) -> Result<SessionLock, Error> {
+        let allowlists = self.allowlists_at(base.map(|base| base.heap)).await?;
         let engines = &self.inner.engines;
         let engine = match base {
             Some(base) => base.engine,
@@ -49,6 +61,7 @@ impl Sessions {
         Ok(SessionLock {
             sessions: self.clone(),
             kind: Kind::Private(Box::new(state)),
+            allowlists,
         })
     }
 
@@ -102,9 +115,9 @@ impl Sessions {
                 id,
                 name: name.plain().to_owned(),
                 slot: self.inner.warm.enter(id, &owner, false)?,
-                allowlists: allowlists_of(&record),
                 concerns_move: false,
             },
+            allowlists: allowlists_of(&record),
         }))
     }
 
@@ -120,8 +133,11 @@ impl Sessions {
         idempotency_key: &str,
         task: Option<&str>,
     ) -> Result<SessionLock, Error> {
-        let kind = match target {
-            Target::Heap(heap) => Kind::Heap(*heap),
+        let (kind, allowlists) = match target {
+            Target::Heap(heap) => (
+                Kind::Heap(*heap),
+                self.allowlists_for_run(Some(*heap)).await?,
+            ),
             Target::Session(_) if self.is_isolated() => return Err(Error::Isolated),
             Target::Session(name) => {
                 let mut record = self.inner.find(name).await?.ok_or(Error::Moved)?;
@@ -149,7 +165,7 @@ impl Sessions {
                     return Err(Error::Moved);
                 }
                 let id = SessionId::of(&record)?;
-                Kind::Session {
+                let kind = Kind::Session {
                     id,
                     name: name.plain().to_owned(),
                     slot: self.inner.warm.enter(
@@ -157,14 +173,15 @@ impl Sessions {
                         &Owner::of_record(name.owner()),
                         task.is_some(),
                     )?,
-                    allowlists: allowlists_of(&record),
                     concerns_move: self.concerns_move(&record),
-                }
+                };
+                (kind, allowlists_of(&record))
             }
         };
         Ok(SessionLock {
             sessions: self.clone(),
             kind,
+            allowlists,
         })
     }
 }

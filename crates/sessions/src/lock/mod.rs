@@ -27,6 +27,7 @@ use super::{
     Attempt, Error, Fence, HeapId, Inner, Position, SessionClaim, SessionId, Sessions, TaskFence,
 };
 use crate::allowlists::Allowlists;
+use crate::history::create::allowlists_of;
 use crate::phases::{Phase, PhaseTimer};
 
 /// A request to run code in a session or heap.
@@ -57,6 +58,8 @@ pub struct StatefulRun {
 pub struct SessionLock {
     pub(super) sessions: Sessions,
     kind: Kind,
+    /// The lists of the session, or of the heap that the run starts from. The run's commit stores them.
+    allowlists: Allowlists,
 }
 
 enum Kind {
@@ -64,7 +67,6 @@ enum Kind {
         id: SessionId,
         name: String,
         slot: SlotLock,
-        allowlists: Allowlists,
         /// Whether the session was due to leave its engine, or had a notice of that, when the run was queued.
         concerns_move: bool,
     },
@@ -127,20 +129,14 @@ impl SessionLock {
         }
     }
 
-    /// Returns the session's host allowlists. Its code may only reach hosts that every list allows.
+    /// Returns the host allowlists of the session or heap. Its code may only reach hosts that every list allows.
     pub fn allow_net(&self) -> &[Vec<String>] {
-        match &self.kind {
-            Kind::Session { allowlists, .. } => &allowlists.net,
-            Kind::Heap(_) | Kind::Private(_) => &[],
-        }
+        &self.allowlists.net
     }
 
-    /// Returns the session's restrictions of hosts and tools.
+    /// Returns the restrictions of hosts and tools of the session or heap.
     pub fn allowlists(&self) -> Allowlists {
-        match &self.kind {
-            Kind::Session { allowlists, .. } => allowlists.clone(),
-            Kind::Heap(_) | Kind::Private(_) => Allowlists::default(),
-        }
+        self.allowlists.clone()
     }
 
     /// Waits until no other run of the session is in progress.
@@ -339,7 +335,8 @@ impl SessionLock {
         match &mut self.kind {
             Kind::Session { id, slot, .. } => {
                 let state = slot.take_state().await;
-                self.sessions.inner.sync_with_claim(id, state).await
+                let inner = &self.sessions.inner;
+                inner.sync_with_claim(id, state, &self.allowlists).await
             }
             Kind::Private(state) => Ok(std::mem::take(&mut **state)),
             Kind::Heap(heap) => Ok(SlotState {
@@ -466,10 +463,11 @@ impl SessionLock {
     pub(super) fn branch_off(self, mut state: SlotState, parent: Option<HeapId>) -> Self {
         let heap = std::mem::replace(&mut state.heap, parent);
         let process = state.process.take();
-        let sessions = self.sessions.clone();
+        let (sessions, allowlists) = (self.sessions.clone(), self.allowlists());
         self.leave(state);
         Self {
             sessions,
+            allowlists,
             kind: Kind::Private(Box::new(SlotState {
                 heap,
                 process,
@@ -531,6 +529,7 @@ impl Inner {
         &self,
         id: &SessionId,
         mut state: SlotState,
+        allowlists: &Allowlists,
     ) -> Result<SlotState, Error> {
         // The cached state may have just been evicted with its process, so wait until the last commit is applied.
         if state.fence == Fence::NONE {
@@ -539,7 +538,8 @@ impl Inner {
         // Look up by id: a missing record means deletion, and a new session with the same name is unrelated.
         let record = self.cluster.state().session(&id.0).await?;
         let record = record.ok_or(Error::Deleted)?;
-        if !self.is_own(&record) {
+        // A reset may have narrowed the lists since the run was queued. It must then be admitted again.
+        if !self.is_own(&record) || allowlists_of(&record) != *allowlists {
             return Err(Error::Moved);
         }
         // If the fence is unchanged, only this node has moved the head, so the cached state is the more recent one.

@@ -6,8 +6,8 @@
 use std::collections::HashSet;
 
 use base::erased::{boxed, spawn_blocking};
-use cluster::proto::SessionFileCommit;
 use cluster::proto::session_file_record::Record;
+use cluster::proto::{SessionFileCommit, SessionRecord};
 use process_image::{Delta, DeltaError};
 use storage::BlobId;
 use stored_data::history_packs::StoredDelta;
@@ -40,13 +40,15 @@ pub(super) struct HistoryReader {
     /// The id that the previous commit has in the file.
     parent: Option<HeapId>,
     has_new_ids: bool,
+    /// Whether the session has allowlists, which an import gives to every commit that does not state its own.
+    is_restricted: bool,
 }
 
 impl HistoryReader {
     #[boxed]
-    pub async fn new(sessions: Sessions, head: Option<HeapId>) -> Result<Self, Error> {
+    pub async fn new(sessions: Sessions, session: &SessionRecord) -> Result<Self, Error> {
         let mut planned = Vec::new();
-        let mut next = head;
+        let mut next = HeapId::head_of(session)?;
         while let Some(heap) = next {
             let mut commit = sessions.commit_at(heap).await?;
             next = HeapId::parent_of(&commit)?;
@@ -89,6 +91,7 @@ impl HistoryReader {
             parts: parts.into_iter(),
             parent: None,
             has_new_ids: false,
+            is_restricted: session.is_restricted(),
         })
     }
 
@@ -143,7 +146,9 @@ impl HistoryReader {
             self.has_new_ids |= heap != planned.heap;
         }
         self.parent = Some(heap);
+        let allowlists = inner.allowlists_of_commit(&record).await?;
         Ok(SessionFileCommit {
+            restrictions: (self.is_restricted || !allowlists.is_empty()).then(|| allowlists.into()),
             heap_id: heap.0.to_vec(),
             packs: planned.packs,
             template_bytes: record.own_template_bytes(),

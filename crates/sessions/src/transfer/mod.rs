@@ -101,7 +101,7 @@ impl Sessions {
     ) -> Result<impl Stream<Item = Result<Bytes, Error>> + Send + use<>, Error> {
         let deadline = caller.deadline();
         let record = self.record(caller, name).await?;
-        let history = HistoryReader::new(self.clone(), HeapId::head_of(&record)?).await?;
+        let history = HistoryReader::new(self.clone(), &record).await?;
         let header = SessionFileHeader {
             persist_tmp: record.persist_tmp,
             labels: record.labels.clone(),
@@ -132,7 +132,7 @@ impl Sessions {
                 base_image: parts.base_image.to_vec(),
             })));
         }
-        if !record.allow_net.is_empty() || !record.allow_tools.is_empty() {
+        if record.is_restricted() {
             first.push(
                 encoder.record(Record::Restrictions(SessionFileRestrictions {
                     allow_net: record.allow_net,
@@ -331,6 +331,7 @@ impl Sessions {
             language,
             principal: &commit.principal,
             contributors: is_recorded.then_some(contributors),
+            allowlists: commit.restrictions.unwrap_or_default().into(),
             trimmed_runs,
             is_copy: true,
             migrated_session: None,

@@ -4,9 +4,7 @@ use std::collections::HashSet;
 
 use bytes::Bytes;
 use cluster::proto::session_file_record::Record;
-use cluster::proto::{
-    SessionFileCommit, SessionFileEngine, SessionFileHeader, SessionFileRestrictions,
-};
+use cluster::proto::{Restrictions, SessionFileCommit, SessionFileEngine, SessionFileHeader};
 use common::config::HostEntry;
 use common::util::record_file::FileError;
 use storage::BlobId;
@@ -18,7 +16,6 @@ use super::reply_limit;
 use crate::HeapId;
 use crate::allowlists::Allowlists;
 use crate::commit::language_of;
-use crate::history::create::hosts;
 use crate::types::HeapIdInputs;
 
 /// Bounds the run numbers that a file can claim.
@@ -113,7 +110,10 @@ impl ImportReader {
                     return Ok(Some(ImportPart::Engine(id, Box::new(engine))));
                 }
                 (Record::Restrictions(restrictions), Some(_)) if self.allowlists.is_none() => {
-                    self.allowlists = Some(parse_restrictions(restrictions)?);
+                    self.allowlists = Some(parse_restrictions(Restrictions {
+                        allow_net: restrictions.allow_net,
+                        allow_tools: restrictions.allow_tools,
+                    })?);
                 }
                 (Record::Pack(pack), Some(_)) if Pack::is_pack(&pack) => {
                     let (id, pack) = BlobId::of_large(pack.into()).await;
@@ -163,6 +163,12 @@ impl ImportReader {
         if !record.packs.iter().all(|pack| self.packs.contains(pack)) {
             return Err(FileError::Damaged);
         }
+        let allowlists = match record.restrictions.take() {
+            Some(own) => Some(parse_restrictions(own)?),
+            None if record.template_bytes.is_some() => None,
+            None => self.allowlists.clone(),
+        };
+        record.restrictions = allowlists.map(Restrictions::from);
         let language = language_of(&record.language).ok_or(FileError::Damaged)?;
         record.reply = reply_limit::check(record.reply).await?;
         let delta = BlobId::of_large(std::mem::take(&mut record.delta).into()).await;
@@ -193,9 +199,8 @@ impl ImportReader {
 }
 
 /// Validates a file's restrictions, because a session with a malformed list could never run.
-fn parse_restrictions(restrictions: SessionFileRestrictions) -> Result<Allowlists, FileError> {
-    let net = hosts(restrictions.allow_net);
-    let tools = hosts(restrictions.allow_tools);
+fn parse_restrictions(restrictions: Restrictions) -> Result<Allowlists, FileError> {
+    let Allowlists { net, tools } = restrictions.into();
     for list in &net {
         HostEntry::list(&list[..]).map_err(|_| FileError::Damaged)?;
     }

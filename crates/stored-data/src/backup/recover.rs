@@ -55,8 +55,9 @@ pub async fn recover(
         Repository::require_absent(&target.directory)?;
         let left = SurvivorDirectory::open(&from)?;
         let name = target.name.unwrap_or_else(|| left.name().clone());
-        let restore =
-            Restore::begin(&target.directory, Some(&name))?.with_tasks(cluster::archive::RestoredTasks::of_incomplete_state(target.pauses_tasks));
+        let restore = Restore::begin(&target.directory, Some(&name))?.with_tasks(
+            cluster::archive::RestoredTasks::of_incomplete_state(target.pauses_tasks),
+        );
         runtime.block_on(async {
             restore.install_snapshot(left.snapshot().await?).await?;
             left.log(async |chunk| Ok::<_, Error>(restore.apply_chunk(&chunk.bytes.into()).await?))

@@ -41,8 +41,9 @@ pub async fn restore(
             return Err(Error::Partial(losses));
         }
         Repository::require_absent(&target.directory)?;
-        let restore = Restore::begin(&target.directory, target.name.as_ref())?
-            .with_tasks(cluster::archive::RestoredTasks::of_incomplete_state(target.pauses_tasks));
+        let restore = Restore::begin(&target.directory, target.name.as_ref())?.with_tasks(
+            cluster::archive::RestoredTasks::of_incomplete_state(target.pauses_tasks),
+        );
         let blobs = LocalBlobs::open(&target.directory.join("blobs"))?;
         let snapshots = target.directory.join("snapshots");
         let mut held = Vec::new();

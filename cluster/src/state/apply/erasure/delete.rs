@@ -11,13 +11,13 @@ use bytes::Bytes;
 
 use super::load;
 use crate::proto::{
-    self, AgentNotification, AgentRecord, CommitRecord, ErasurePhase, IdempotencyRecord, KeyRecord,
-    LeftHeapRecord, OwnerRecord, Reason, ReserveWorkspace, SessionRecord, SettlementRecord,
-    TagRecord, TaskRecord, TemplateRecord,
+    self, AgentNotification, AgentRecord, CommitRecord, ErasureKind, ErasurePhase,
+    IdempotencyRecord, KeyRecord, LeftHeapRecord, OwnerRecord, Reason, ReserveWorkspace,
+    SessionRecord, SettlementRecord, TagRecord, TaskRecord, TemplateRecord,
 };
 use crate::state::apply::{
     Abort, Context, Outcome, PURGED_MAX, Transaction, View, agent_rows, agents, idempotency,
-    limits, purge, refuse, require, sessions, tags, task_rows, templates,
+    limits, purge, refuse, require, restrictions, sessions, tags, task_rows, templates,
 };
 use crate::state::table::{self, Table};
 
@@ -50,8 +50,10 @@ pub(in crate::state::apply) fn erase_rows<V: View>(
             count += 1;
         }
     }
+    // An erased owner leaves no row behind.
+    let closes_names = target.kind() != ErasureKind::Owner && restrictions::may_close_names(rows)?;
     for key in command.rows {
-        count += u32::from(erase_row(rows, &context, &Bytes::from(key))?);
+        count += u32::from(erase_row(rows, &context, &Bytes::from(key), closes_names)?);
     }
     Ok(Outcome::Expired(proto::Expired { count }))
 }
@@ -61,6 +63,7 @@ fn erase_row<V: View>(
     rows: &mut Transaction<V>,
     context: &Context<'_>,
     key: &Bytes,
+    closes_names: bool,
 ) -> Result<bool, Abort> {
     let owner = context.owner;
     let owns = |name: &str| Name::from_stored(name).owner() == owner;
@@ -72,6 +75,7 @@ fn erase_row<V: View>(
             Some(session) if owns(&session.name) && session.agent.is_empty() => {
                 let delete = proto::DeleteSession {
                     session_id: session.id,
+                    closes_name: closes_names,
                     ..proto::DeleteSession::default()
                 };
                 sessions::delete(rows, context, &delete).map(|_| true)
@@ -153,6 +157,9 @@ fn erase_row<V: View>(
             delete_if(rows, key, |reservation: ReserveWorkspace| {
                 owns(&reservation.name)
             })
+        }
+        Table::Meta if key.starts_with(&table::closed_names(owner)) => {
+            delete_if(rows, key, |(): ()| true)
         }
         Table::Settlements => clear_stored_reply(rows, key),
         _ => refuse(Reason::Invalid),

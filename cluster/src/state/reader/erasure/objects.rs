@@ -84,6 +84,10 @@ impl Objects {
             self.counts.templates += 1;
             Ok(())
         })?;
+        scan_prefix(store, &table::closed_names(owner), |key, (): ()| {
+            self.rows.push(key.clone());
+            Ok(())
+        })?;
         let reservations = table::workspace_reservation(prefix);
         scan_prefix(store, &reservations, |key, _: ReserveWorkspace| {
             self.rows.push(key.clone());

@@ -11,7 +11,7 @@ from .commands import output, run
 from .container import Container
 from .dockerfile import Instruction, stage
 from .image import Image
-from .network import GATEWAY, Network
+from .network import GATEWAY, GATEWAY_ADDRESS, Network
 
 
 def starts_by_default(service: dict) -> bool:
@@ -77,3 +77,10 @@ class Deployment:
         """Runs `mcp-v8 exec` against the published port."""
         command = [*self.network.enter(GATEWAY), os.environ["PROGRAM"], "exec", "--url", self._url, *arguments]
         return output(*command, env={"PATH": os.environ["PATH"]}, cwd=self._volumes)
+
+    def request(self, path: str, *headers: str, peer: str = GATEWAY_ADDRESS, host: str = "localhost:8080") -> tuple[int, str]:
+        """Sends a GET to the published port, and returns the status and the body. The defaults are what Docker's host sends."""
+        command = [*self.network.enter(GATEWAY), "curl", "--disable", "--noproxy", "*", "--silent", "--interface", peer]
+        command += [word for header in (f"Host: {host}", *headers) for word in ("--header", header)]
+        body, _, status = output(*command, "--write-out", r"\n%{http_code}", self._url + path).rpartition("\n")
+        return int(status), body

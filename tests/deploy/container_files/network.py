@@ -13,6 +13,9 @@ NAMESERVER = "127.0.0.11"
 # The namespace that has the bridge, and from which clients connect. It has no route to the real host.
 GATEWAY = "gateway"
 GATEWAY_ADDRESS = "172.18.0.1"
+# Further addresses of that namespace. A client that binds one looks like another container, or another machine.
+NEIGHBOUR_ADDRESS = "172.18.0.200"
+REMOTE_ADDRESS = "198.51.100.7"
 
 
 class DnsServer(Process):
@@ -40,6 +43,10 @@ class Network:
                 cleanup.enter_context(self._dns_server(name))
             self._ip(name, f"address add {address}/24 dev eth0")
             self._ip(name, "link set eth0 up")
+            if name != GATEWAY:
+                self._ip(name, f"route add default via {GATEWAY_ADDRESS}")
+        for address in NEIGHBOUR_ADDRESS, REMOTE_ADDRESS:
+            self._ip(GATEWAY, f"address add {address}/32 dev lo")
 
     def enter(self, name: str) -> list[str]:
         """The prefix that runs a command in a network namespace."""

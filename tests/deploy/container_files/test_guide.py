@@ -105,5 +105,5 @@ class GuideTests(unittest.TestCase):
         with contextlib.ExitStack() as cleanup:
             node = self.up(cleanup)["n1"]
             self.assertEqual(self.run_code(node, "balancer:8080", "Object.keys(tools).includes('demo')"), "true")
-            with self.assertRaisesRegex(AssertionError, "allowed-hosts"):
-                self.run_code(node, "n2:8080", "1")
+            # A key is accepted under every host name.
+            self.assertEqual(self.run_code(node, "n2:8080", "1"), "1")

@@ -16,11 +16,14 @@ NODES = {"n1", "n2", "n3", "compute", "mcp-v8"}
 OWNED = {
     *("MCP_V8_HTTP_PORT", "MCP_V8_SSE_PORT", "MCP_V8_BIND_HOST", "MCP_V8_DIRECTORY_PATH", "MCP_V8_HEAP_DIR", "MCP_V8_PROJECTS_PATH"),
     *("MCP_V8_NODE_ID", "MCP_V8_CLUSTER_ADDR", "MCP_V8_ADVERTISE_ADDR", "MCP_V8_PEERS", "MCP_V8_JOIN"),
-    *("MCP_V8_COMPUTE", "MCP_V8_LEARNER", "MCP_V8_STANDBY"),
+    *("MCP_V8_COMPUTE", "MCP_V8_LEARNER", "MCP_V8_STANDBY", "MCP_V8_PUBLISHED_AT"),
 }
 OWNED_BY_CLUSTERS = {"MCP_V8_TLS_CERT", "MCP_V8_TLS_KEY"}
 OWNED_BY_STATELESS_FILES = {"MCP_V8_STATELESS"}
-CREDENTIALS = {"JWT_SECRET", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "ANTHROPIC_API_KEY", "GEMINI_API_KEY", "OPENAI_API_KEY"}
+CREDENTIALS = {
+    *("JWT_SECRET", "JWKS_URL", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
+    *("ANTHROPIC_API_KEY", "GEMINI_API_KEY", "OPENAI_API_KEY"),
+}
 FOR_OTHER_PROGRAMS = {"MCP_V8_TOKEN", "MCP_V8_URL", "MCP_V8_OWNER", "MCP_V8_ENDPOINTS", "PORT", "HTTPS_PROXY", "DATABASE_PASSWORD"}
 OTHER_SERVICES = {
     "balancer": set(),
@@ -109,7 +112,8 @@ class SettingTests(unittest.TestCase):
         for files in self.deployments:
             is_cluster = files[0] in CLUSTERS
             shell = SECRET if is_cluster else {}
-            defaults = {"MCP_V8_ALLOWED_HOSTS": "*", "MCP_V8_DRAIN_TIMEOUT_SECS": "30"}
+            hosts = "balancer,n1,n2,n3,compute" if is_cluster else "mcp-v8"
+            defaults = {"MCP_V8_ALLOWED_HOSTS": hosts, "MCP_V8_DRAIN_TIMEOUT_SECS": "30"}
             defaults |= {**SECRET, "MCP_V8_STOP_DELAY_SECS": "2", "MCP_V8_VOTERS": "3"} if is_cluster else {}
             defaults |= {"MCP_V8_AUTH": "keys"} if {"auth", "single-auth"} & {*files} else {}
             defaults |= {"MCP_V8_ALLOW_COMMANDS": "true"} if {"commands", "single-commands"} & {*files} else {}

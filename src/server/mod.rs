@@ -101,7 +101,11 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     let mut follow = erased::spawn(cluster::track_readiness(services.clone()));
     if services.config.cluster.is_single_node() {
         // A single node depends on no peers, so wait briefly and be ready for the first request.
-        let _ = tokio::time::timeout(SINGLE_NODE_READY_TIMEOUT, services.ready.ok()).await;
+        let ready = async {
+            services.ready.ok().await;
+            node.chat_mover.finished().await;
+        };
+        let _ = tokio::time::timeout(SINGLE_NODE_READY_TIMEOUT, ready).await;
     }
     let guests = home
         .listener()

@@ -17,6 +17,7 @@ use python::PythonSetup;
 use runs::metrics;
 use runs::templates::Preloader;
 use service::Services;
+use service::chats::ChatMover;
 use service::erasure::{Cleaner, Coordinator};
 use service::migration::EngineSweeper;
 use stored_data::archive::Archive;
@@ -46,6 +47,7 @@ pub(super) struct Node {
     packer: Packer,
     erasure_coordinator: Coordinator,
     cleaner: Cleaner,
+    pub chat_mover: ChatMover,
     /// The task runner. Close it before the connections, so that callers still receive their tasks' results.
     pub runner: Runner,
 }
@@ -147,6 +149,7 @@ impl Node {
             packer,
             cleaner,
             project_recovery: ProjectRecovery::start(services.agents.clone()),
+            chat_mover: ChatMover::start(&services),
             engine_sweeper: EngineSweeper::start(&services),
             preloader: Preloader::start(
                 services.templates.clone(),
@@ -178,6 +181,7 @@ impl Node {
         drop(self.directory_sweeper);
         drop(self.project_recovery);
         drop(self.engine_sweeper);
+        drop(self.chat_mover);
         let services = self.services;
         if let Some(sessions) = services.sessions {
             sessions.close().await;

@@ -1,5 +1,7 @@
 //! The table of replicated commands: whether each waits for the bucket and works on a low disk, and its feature level.
 
+use base::chat_names::is_person;
+
 use super::level::Feature::{self, *};
 use super::task_pause;
 use crate::architecture::Architecture;
@@ -65,7 +67,7 @@ impl CommandPolicy {
             Kind::SetMovePolicy(_)            => (Wait,   Allow,  MovePolicies.level()),
             Kind::DeferMove(_)                => (NoWait, Refuse, MovePolicies.level()),
             Kind::ClearMoveNotice(_)          => (NoWait, Refuse, MovePolicies.level()),
-            Kind::HandOver(_)                 => (Wait,   Refuse, Owners.level()),
+            Kind::HandOver(transfer)          => (Wait,   Refuse, Owners.level().max(used(is_person(&transfer.owner), ChatOwners))),
             // Erasure. A restored cluster repeats the steps that the archive lacks.
             Kind::BeginErasure(_)             => (Wait,   Allow,  Erasures.level()),
             Kind::EraseRows(_)                => (NoWait, Allow,  Erasures.level()),

@@ -1,5 +1,6 @@
 //! What an erasure covers, and what it waits for.
 
+use base::chat_names::account_of;
 use base::names::Name;
 use sha2::{Digest as _, Sha256};
 
@@ -38,16 +39,17 @@ impl ErasureTarget {
         }
     }
 
-    /// Whether the target is this owner as a whole.
+    /// Whether the target is this owner as a whole. An owner includes its people in Open WebUI.
     pub fn covers_owner(&self, owner: &str) -> bool {
-        self.kind() == ErasureKind::Owner && self.owner == owner
+        self.kind() == ErasureKind::Owner
+            && (self.owner == owner || self.owner == account_of(owner))
     }
 
     /// Whether the target is the session with this name, or its owner.
     pub fn covers_session(&self, name: &Name) -> bool {
-        self.owner == name.owner()
-            && (self.kind() == ErasureKind::Owner
-                || self.session_digest[..] == Sha256::digest(name.as_stored())[..])
+        self.covers_owner(name.owner())
+            || (self.owner == name.owner()
+                && self.session_digest[..] == Sha256::digest(name.as_stored())[..])
     }
 
     /// Whether the target lists this session id.

@@ -123,6 +123,8 @@ pub enum Feature {
     RestoredTasks,
     /// Heaps have allowlists, a reset narrows a session's, and a run does not recreate a restricted session.
     HeapAllowlists,
+    /// Each person in Open WebUI is an owner, whose usage and erasure are part of those of the key's owner.
+    ChatOwners,
 }
 
 impl Feature {
@@ -175,7 +177,7 @@ impl Feature {
             | Self::ConsoleStreams
             | Self::FileMoves
             | Self::MovePolicies => 13,
-            Self::RestoredTasks | Self::HeapAllowlists => 14,
+            Self::RestoredTasks | Self::HeapAllowlists | Self::ChatOwners => 14,
         }
     }
 }

@@ -40,6 +40,7 @@ impl TemplateIndex {
     /// Looks up what `name` means to an owner: the owner's own template, or else a shared one.
     pub fn resolve(&self, owner: &str, name: &str) -> Option<&TemplateRecord> {
         self.owned(owner, name)
+            .or_else(|| self.owned(base::chat_names::account_of(owner), name))
             .or_else(|| self.0.get(name).filter(|it| it.shared))
     }
 

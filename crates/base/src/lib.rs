@@ -3,12 +3,14 @@
 //! An edit here recompiles the whole node. A helper that `cluster` does not use belongs in `common`.
 //!
 //! * `ids`: the ids of clusters, data directories and nodes; `names`: the owner of a session or a tag.
+//! * `chat_names`: the sessions and owners of Open WebUI's people.
 //! * `clock`: the time that the voters agree on.
 //! * `cluster_settings`: what the configuration validates for the cluster.
 //! * `credentials`: what nodes present to each other; `tls`: certificates that are reloaded when they change.
 //! * `files`: durable changes of the file system; `unix_socket`: sockets in directories with long paths.
 //! * `erased`: spawning and boxing futures so that they are compiled once.
 
+pub mod chat_names;
 pub mod clock;
 pub mod cluster_settings;
 pub mod credentials;

@@ -311,17 +311,18 @@ fn free_slot_for(
     if slots.len() < max {
         return Ok(());
     }
-    let mut counts: HashMap<Option<&Owner>, usize> = HashMap::new();
+    // The people of one Open WebUI have their own processes, but one share of the pool.
+    let account_of = |key: &SlotKey| key.owner.as_ref().map(Owner::account);
+    let account = owner.account();
+    let mut counts: HashMap<Option<Owner>, usize> = HashMap::new();
     for key in slots.keys() {
-        *counts.entry(key.owner.as_ref()).or_default() += 1;
+        *counts.entry(account_of(key)).or_default() += 1;
     }
-    let own = counts.get(&Some(owner)).copied().unwrap_or(0);
+    let own = counts.get(&Some(account.clone())).copied().unwrap_or(0);
     let shared = counts.get(&None).copied().unwrap_or(0);
     // A server loses its state when it stops, so another owner's is stopped only if that owner has more.
     let may_stop = |key: &SlotKey| {
-        key.owner
-            .as_ref()
-            .is_none_or(|holder| holder == owner || counts[&Some(holder)] > own)
+        account_of(key).is_none_or(|holder| holder == account || counts[&Some(holder)] > own)
     };
     let candidate = slots
         .iter()
@@ -330,7 +331,7 @@ fn free_slot_for(
             let last_used = lock(&slot.usage).last_used;
             (
                 slot.is_open(),
-                Reverse(counts[&key.owner.as_ref()]),
+                Reverse(counts[&account_of(key)]),
                 last_used,
             )
         })

@@ -32,6 +32,9 @@ pub enum Error {
         /// The name's length in bytes.
         bytes: usize,
     },
+    /// The name is that of a chat in Open WebUI, but the owner is not its person.
+    #[error("session names that start with `open-webui/` are reserved for the chats of Open WebUI's people")]
+    ChatName,
     /// A purge names a session that still exists.
     #[error("the session is not deleted: delete it before you purge it")]
     NotDeleted,
@@ -429,6 +432,7 @@ impl CallerError for Error {
     fn code(&self) -> ErrorCode {
         match self {
             Self::Off => ErrorCode::SessionsOff,
+            Self::ChatName => ErrorCode::Forbidden,
             Self::Name { .. }
             | Self::Field { .. }
             | Self::NotDeleted
@@ -501,6 +505,9 @@ impl CallerError for Error {
             Self::NameClosed { .. } => Some(
                 "create the session first, with the allowlists that it should have, or use another name",
             ),
+            Self::ChatName => Some(
+                "use another name; an admin reaches a chat under the owner that `mcp-v8 session list` shows for it",
+            ),
             Self::Busy { .. } => Some("nothing was changed: send fewer at once, and retry"),
             Self::Python(error) => error.hint(),
             _ => hint(self.code()),
@@ -517,7 +524,7 @@ impl CallerError for Error {
 
     fn field(&self) -> Option<&'static str> {
         match self {
-            Self::Name { .. } | Self::NotDeleted => Some("session"),
+            Self::Name { .. } | Self::ChatName | Self::NotDeleted => Some("session"),
             Self::Field { field, .. } => Some(*field),
             Self::BeforeStart { .. } | Self::BeforeMove { .. } => Some("commit"),
             Self::Cursor => Some("cursor"),

@@ -26,6 +26,7 @@
 //! These modules work on stored sessions:
 //!
 //! * `history`: creates, inspects and modifies sessions without a run; `identity`: their names and ids.
+//! * `chat_guard`: reserves the names and heaps of Open WebUI's chats for their people.
 //! * `transfer`: exports and imports a session as a file.
 //! * `trim`: enforces the history limit.
 //! * `tags`: small values that all nodes share, and that can name a heap; `names`: listing both by name.
@@ -36,6 +37,7 @@
 //! * `phases`: the timing of a run.
 
 pub mod allowlists;
+mod chat_guard;
 mod commit;
 mod deferred_load;
 mod deletions;

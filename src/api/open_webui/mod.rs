@@ -71,7 +71,7 @@ impl FromRequestParts<Services> for RequestedChat {
                 .hint("add this server in Open WebUI's admin settings, not in a person's own")
         })?;
         let id = ChatId::new(user, single_header(&parts.headers, CONTEXT_HEADER)?)?;
-        let chat = Chat::new(state.clone(), Caller::of_request(parts), id);
+        let chat = Chat::open(state.clone(), Caller::of_request(parts), id).await?;
         AuditNote::update_current(|entry| entry.target.session = Some(chat.session().to_owned()));
         Ok(Self(chat))
     }

@@ -102,6 +102,7 @@ impl Proposer {
 
     /// The quota that an owner's writes carry: the configured one, lowered to the share of nearly low disks.
     pub fn quota_of(&self, owner: &str) -> Option<proto::Quota> {
+        let owner = base::chat_names::account_of(owner);
         if owner.is_empty() {
             return None;
         }
@@ -261,6 +262,7 @@ pub(crate) fn level_for(kind: &Kind, writer: Writer<'_>) -> u32 {
     let level = CommandPolicy::of(kind).level;
     match writer.owner {
         "" => level,
+        owner if base::chat_names::is_person(owner) => level.max(Feature::ChatOwners.level()),
         _ => level.max(Feature::Owners.level()),
     }
 }

@@ -2,7 +2,10 @@
 //!
 //! The usage of `admin` is not tracked: it has no quota, and most of its data predates the counters. A command may
 //! carry its owner's quota, and is rejected if it would exceed it (QUOTA, `actual` = the current usage).
+//!
+//! A person in Open WebUI is charged to the owner of its key. Such owners exist only from [`Feature::ChatOwners`] on.
 
+use base::chat_names::{account_of, is_person};
 use base::names::Name;
 
 use super::{
@@ -47,6 +50,7 @@ pub(super) fn charge<V: View>(
     owner: &str,
     share: Charge,
 ) -> Result<(), Abort> {
+    let owner = account_of(owner);
     if owner.is_empty() || share == Charge::default() {
         return Ok(());
     }
@@ -57,7 +61,7 @@ pub(super) fn charge<V: View>(
         ..OwnerRecord::default()
     });
     // The quota belongs to the command's owner. It does not limit charges to other owners.
-    let quota = context.quota.filter(|_| owner == context.owner);
+    let quota = context.quota.filter(|_| owner == account_of(context.owner));
     let quota = quota.copied().unwrap_or_default();
     for (has, more, max, of) in [
         (
@@ -110,6 +114,10 @@ pub(super) fn replace_charge<V: View>(
     before: Charge,
     after: Charge,
 ) -> Result<(), StoreError> {
+    if is_person(owner) && account_of(owner).is_empty() {
+        return Ok(());
+    }
+    let owner = account_of(owner);
     let key = table::owner(owner);
     let record: Option<OwnerRecord> = rows.record(&key)?;
     let mut record = record.unwrap_or_else(|| OwnerRecord {
@@ -130,6 +138,7 @@ pub(super) fn refund<V: View>(
     owner: &str,
     share: Charge,
 ) -> Result<(), StoreError> {
+    let owner = account_of(owner);
     if owner.is_empty() || share == Charge::default() {
         return Ok(());
     }

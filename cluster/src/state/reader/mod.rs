@@ -354,6 +354,7 @@ impl StateReader {
     /// Fails if the database cannot be read or a row is corrupt.
     #[boxed]
     pub async fn owner(&self, owner: &str) -> Result<OwnerRecord, StoreError> {
+        let owner = base::chat_names::account_of(owner);
         let record = self.record(table::owner(owner)).await?;
         Ok(record.unwrap_or_else(|| OwnerRecord {
             owner: owner.to_owned(),

@@ -142,7 +142,11 @@ impl StateReader {
                     }
                     let entry: LeftHeapRecord = super::decode(key, value)?;
                     // The prefix of `admin` is empty, so it also matches the names of other owners.
-                    if Name::from_stored(&entry.name).owner() == namespace.owner() {
+                    let name = Name::from_stored(&entry.name);
+                    // Release 0.7.0 stored the chats of Open WebUI's people under the owner of its key.
+                    let is_of_another = base::chat_names::person_of(name.plain()).is_some()
+                        && !base::chat_names::is_person(name.owner());
+                    if name.owner() == namespace.owner() && !is_of_another {
                         heaps.push(entry.heap_id);
                     }
                     Ok(ControlFlow::Continue(()))

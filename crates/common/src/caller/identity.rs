@@ -65,6 +65,21 @@ impl Owner {
         self.0.is_empty()
     }
 
+    /// Whether this owner was derived for a person in Open WebUI.
+    pub fn is_person(&self) -> bool {
+        base::chat_names::is_person(&self.0)
+    }
+
+    /// The owner whose quotas, shares and grants apply: for a person in Open WebUI, the owner of its key.
+    #[must_use]
+    pub fn account(&self) -> Self {
+        if self.is_person() {
+            Self::of_record(base::chat_names::account_of(&self.0))
+        } else {
+            self.clone()
+        }
+    }
+
     /// The name to show in responses, or `None` for `admin`.
     pub fn non_admin_name(&self) -> Option<String> {
         (!self.is_admin()).then(|| self.0.to_string())

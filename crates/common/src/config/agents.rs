@@ -229,7 +229,7 @@ impl AgentsConfig {
 }
 
 fn admits(owners: &[String], caller: &Caller) -> bool {
-    let owner = caller.owner.to_string();
+    let owner = caller.owner.account().to_string();
     let is_listed = owners.iter().any(|it| it == ALL_OWNERS || *it == owner);
     caller.role == Role::Admin || (caller.role == Role::User && is_listed)
 }

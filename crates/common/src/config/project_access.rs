@@ -28,6 +28,7 @@ impl WorkspaceConfig {
     /// The access of a request. An admin who acts for another owner gets that owner's access, because that owner's code
     /// may run and that owner receives the results.
     pub fn project_access(&self, owner: &Owner, role: Role) -> ProjectAccess {
+        let owner = &owner.account();
         let mut is_readable = BTreeMap::new();
         if role != Role::Admin || !owner.is_admin() {
             for (project, readers) in &self.project_readers {

@@ -95,6 +95,7 @@ impl FairSemaphore {
 
     /// Takes `count` permits, unless they exceed the owner's share.
     pub fn try_acquire_many(&self, owner: &Owner, count: usize) -> Option<FairPermit> {
+        let owner = &owner.account();
         let is_taken = self.ledger().take(owner, count);
         is_taken.then(|| self.permit(owner, count, None))
     }
@@ -108,6 +109,7 @@ impl FairSemaphore {
 
     /// Waits for a permit, for work that has its own deadline or cancellation. Dropping the future leaves the queue.
     pub async fn acquire(&self, owner: &Owner) -> FairPermit {
+        let owner = &owner.account();
         let (ticket, granted) = {
             let mut ledger = self.ledger();
             if ledger.take(owner, 1) {

@@ -30,6 +30,11 @@ impl ChatId {
         Ok(Self(name))
     }
 
+    /// The person's id, as it is escaped in the session's name.
+    pub(super) fn person(&self) -> &str {
+        base::chat_names::person_of(&self.0).expect("`new` requires a person")
+    }
+
     pub(super) fn session(&self) -> &str {
         &self.0
     }

@@ -1,12 +1,14 @@
 //! The chats of Open WebUI. Each is one session, which the people in it never name.
 //!
-//! * `id`: the session of a person's chat; `path`: the paths that people and models write.
+//! * `id`: the session of a person's chat; `owners`: the owner of that session.
+//! * `path`: the paths that people and models write.
 //! * `run`: the model's code; `prompt`: what the model reads about it.
 //! * `files`: the file pane; `read`: a file's contents as text or as an image.
 
 mod error;
 mod files;
 mod id;
+mod owners;
 mod path;
 mod prompt;
 mod read;
@@ -19,6 +21,7 @@ use sessions::{PYTHON_TEMPLATE, SessionOptions, Target};
 pub use self::error::Error;
 pub use self::files::{FileSearch, FoundFile};
 pub use self::id::ChatId;
+pub use self::owners::ChatMover;
 pub use self::path::{parse_path, shown_path};
 pub use self::read::{Contents, LineRange};
 use super::Services;
@@ -31,13 +34,17 @@ pub struct Chat {
 }
 
 impl Chat {
-    /// The chat `id` among the sessions of the caller's owner. Its session need not exist.
-    pub fn new(services: Services, caller: Caller, id: ChatId) -> Self {
-        Self {
+    /// The chat `id` among those of the caller's people. Its session need not exist.
+    ///
+    /// # Errors
+    /// The cluster cannot be read, or the chat cannot be moved to its person.
+    pub async fn open(services: Services, caller: Caller, id: ChatId) -> Result<Self, Error> {
+        let caller = Box::pin(owners::caller_in_chat(&services.cluster, caller, &id)).await?;
+        Ok(Self {
             services,
             caller,
             id,
-        }
+        })
     }
 
     /// The name of the chat's session.

@@ -178,6 +178,7 @@ impl Sessions {
         let inherited = self.allowlists_at(heap).await?;
         let restrictions = Restrictions::from(options.allowlists.and(inherited));
         let name = caller.name(name);
+        self.refuse_chat_name(&name)?;
         let mut session_id = vec![0; 16];
         getrandom::fill(&mut session_id).expect("the kernel provides random bytes");
         let create = Kind::CreateSession(CreateSession {

@@ -341,6 +341,7 @@ impl Sessions {
         deadline: Instant,
     ) -> Result<SessionRecord, Error> {
         check_name(name.plain())?;
+        self.refuse_chat_name(name)?;
         let state = self.inner.cluster.linearizable(deadline).await?;
         let record = state.session_by_name(name).await?;
         super::identity::matching(record, name, expected_id)

@@ -135,6 +135,7 @@ impl Sessions {
         check_name(&to)?;
         let record = self.record(caller, name).await?;
         let to = caller.name(&to);
+        self.refuse_chat_name(&to)?;
         let state = self.inner.cluster.state();
         let replaced = state.session_by_name(&to).await?;
         let closes_name = state.closes_name_of(&record)
@@ -163,12 +164,13 @@ impl Sessions {
     ) -> Result<SessionInfo, Error> {
         let (name, deadline) = (caller.name(name), caller.deadline());
         let record = self.record(caller, name.plain()).await?;
+        let after = Name::new(to.record(), name.plain());
+        self.refuse_chat_name(&after)?;
         let hand_over = Kind::HandOver(HandOver {
             what: Some(What::SessionId(record.id)),
             owner: to.record().to_owned(),
         });
         self.write(caller, hand_over, &name, None, deadline).await?;
-        let after = Name::new(to.record(), name.plain());
         self.info_after_write(&after, None, deadline).await
     }
 

@@ -69,7 +69,7 @@ impl Sessions {
         let Some(commit) = state.commit(&heap.0).await? else {
             return Ok(false);
         };
-        if commit.owner == owner.record() {
+        if commit.owner == owner.record() && !self.may_be_of_chat(owner, &commit).await? {
             return Ok(true);
         }
         // Another owner created the heap, but a session, tag or task that leads to it may have been transferred.

@@ -35,6 +35,7 @@ impl Sessions {
         limit: usize,
     ) -> Result<(Vec<SessionReflogEntry>, Option<u64>), Error> {
         super::check_limit(limit)?;
+        self.refuse_chat_name(&caller.name(name))?;
         let state = self.inner.cluster.linearizable(caller.deadline()).await?;
         let mut left = Vec::new();
         let page = state

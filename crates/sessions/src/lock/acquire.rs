@@ -140,6 +140,7 @@ impl Sessions {
             ),
             Target::Session(_) if self.is_isolated() => return Err(Error::Isolated),
             Target::Session(name) => {
+                self.refuse_chat_name(name)?;
                 let mut record = self.inner.find(name).await?.ok_or(Error::Moved)?;
                 // This node may not have seen the agent start or stop yet.
                 if !record.accepts_run(idempotency_key, task) {

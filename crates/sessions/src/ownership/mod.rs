@@ -59,6 +59,7 @@ impl Sessions {
             }
         };
         check_name(name.plain())?;
+        self.refuse_chat_name(name)?;
         // An isolated node cannot commit, and its claim would block the nodes that can.
         if inner.cluster.is_isolated() {
             return Err(Error::Isolated);

@@ -57,13 +57,19 @@ impl Blobs {
         owners: &[String],
         deadline: Instant,
     ) -> Result<(), BlobErasureError> {
+        let is_listed = |owner: &str| {
+            let account = base::chat_names::account_of(owner);
+            owners
+                .iter()
+                .any(|listed| listed == owner || listed == account)
+        };
         let is_erased = |record: &BlobRecord| {
             record.references == 0
                 && (record.is_absorbed
                     || record
                         .owner
                         .as_ref()
-                        .is_none_or(|owner| owner.is_empty() || owners.contains(owner)))
+                        .is_none_or(|owner| owner.is_empty() || is_listed(owner)))
         };
         let mut garbage = Vec::new();
         let mut after = None::<Vec<u8>>;

@@ -133,7 +133,7 @@ impl Quotas {
 
     /// An owner's usage on all nodes.
     pub fn usage(&self, owner: &Owner) -> Usage {
-        let inner = &self.inner;
+        let (inner, owner) = (&self.inner, &owner.account());
         let known = match owner.is_admin() {
             true => Some(Arc::clone(&inner.admin)),
             false => inner.others().get(owner).cloned(),
@@ -254,6 +254,7 @@ impl Inner {
     }
 
     fn account(&self, owner: &Owner, now: Duration) -> Arc<Account> {
+        let owner = &owner.account();
         if owner.is_admin() {
             return Arc::clone(&self.admin);
         }

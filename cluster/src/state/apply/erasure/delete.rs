@@ -66,7 +66,10 @@ fn erase_row<V: View>(
     closes_names: bool,
 ) -> Result<bool, Abort> {
     let owner = context.owner;
-    let owns = |name: &str| Name::from_stored(name).owner() == owner;
+    let owns = |name: &str| {
+        let name = Name::from_stored(name);
+        name.owner() == owner || base::chat_names::account_of(name.owner()) == owner
+    };
     let Some(row_table) = Table::of(key) else {
         return refuse(Reason::Invalid);
     };

@@ -147,7 +147,7 @@ impl Objects {
             if entry.left_by() != LeftBy::Reset && !target.covers_session(&name) {
                 self.deleted_elsewhere.insert(entry.session_id.clone());
             }
-            if name.owner() == target.owner {
+            if name.owner() == target.owner || target.covers_owner(name.owner()) {
                 entries.push((key.clone(), entry));
             }
             Ok(())

@@ -90,6 +90,7 @@ impl QuotasConfig {
 
     /// The quotas that apply to `owner`.
     pub fn of(&self, owner: &Owner) -> OwnerQuota {
+        let owner = &owner.account();
         match owner.is_admin() {
             true => OwnerQuota::default(),
             false => self.single.get(owner).copied().unwrap_or(self.all),

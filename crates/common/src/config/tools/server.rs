@@ -128,7 +128,7 @@ impl ServerConfig {
         let roles = self.roles.as_ref();
         let owners = self.owners.as_ref();
         roles.is_none_or(|roles| roles.iter().any(|needed| role >= *needed))
-            && owners.is_none_or(|owners| owners.contains(owner))
+            && owners.is_none_or(|owners| owners.contains(&owner.account()))
     }
 
     /// Whether a tool passes the include and exclude lists.

@@ -103,6 +103,7 @@ impl Admission {
     /// Admits or rejects a run of this owner without waiting. A task's run is exempt from the queue limit, because the
     /// cluster assigns a node no more tasks than the node asks for.
     pub fn admit(self: &Arc<Self>, owner: &Owner, is_task: bool) -> Result<Admitted, Error> {
+        let owner = &owner.account();
         let now = Instant::now();
         let mut state = self.state();
         if state.turns.take(owner, now) {

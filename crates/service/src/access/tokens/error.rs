@@ -109,8 +109,8 @@ pub enum TokenError {
     },
     /// The user name is reserved or invalid.
     #[error(
-        "{name:?} is not a valid user name: `admin` and the prefix `team:` are reserved, and a name must not be too \
-         long or contain control characters"
+        "{name:?} is not a valid user name: `admin` and the prefixes `team:` and `open-webui:` are reserved, and a \
+         name must not be too long or contain control characters"
     )]
     Person {
         /// The rejected name.

@@ -165,7 +165,8 @@ fn is_granted(grant: &Value) -> bool {
 }
 
 fn owner(name: &str) -> Option<Owner> {
-    name.parse().ok()
+    // Whoever chose such a name at the issuer would get the chats of a person in Open WebUI.
+    name.parse().ok().filter(|owner: &Owner| !owner.is_person())
 }
 
 /// Looks up a claim by name or by dotted path. Names may themselves contain dots, as URLs do.

@@ -94,6 +94,10 @@ class Chat:
         answers = DeferredToolResults(approvals={"call_0": approval}, metadata={"call_0": metadata})
         return await self.agent().run(message_history=history, deferred_tool_results=answers)
 
+    async def approve(self, result):
+        approvals = result.output.metadata["call_0"]["approvals"]
+        return await self.answer(result, True, decisions={approval["approval_id"]: True for approval in approvals})
+
 
 @pytest.fixture
 async def chat(node, async_js, bank):
@@ -109,6 +113,7 @@ async def test_images_and_files(chat):
 
 
 async def test_answer_applies_only_to_the_calls_that_were_shown(chat, approver, bank, caplog):
+    chat.options = {"require_decisions": False}
     first = await chat.start(TWO_PAYMENTS, "var overtaken = true")
     approve_elsewhere(approver, first.output.metadata["call_0"]["task_id"])
     for _ in range(2):
@@ -124,7 +129,7 @@ async def test_answer_applies_only_to_the_calls_that_were_shown(chat, approver, 
 
 async def test_denied_code_continues(chat, bank):
     first = await chat.start("var log = []; for (const cents of [1, 2, 3]) log.push(await tools.pay({cents}).catch(String)); log")
-    output = (await chat.answer(await chat.answer(first, True), ToolDenied("too much"))).output
+    output = (await chat.answer(await chat.approve(first), ToolDenied("too much"))).output
     assert (output.count("paid 1"), output.count("too much"), bank.calls) == (1, 2, [1])
     assert (await chat.session.run("log.length")).result == 3
 
@@ -152,6 +157,7 @@ async def test_started_code_never_starts_again(chat, bank):
 
 
 async def test_old_answers_decide_no_later_call(chat, bank):
+    chat.options = {"require_decisions": False}
     first = await chat.start(f"console.log('before'); {TWO_PAYMENTS}; console.log('after')")
     request = first.output.metadata["call_0"]
     approval_id = request["approvals"][0]["approval_id"]
@@ -172,7 +178,6 @@ async def test_old_answers_decide_no_later_call(chat, bank):
 
 
 async def test_required_decisions_make_a_repeat_harmless(chat, bank):
-    chat.options = {"require_decisions": True}
     result = await chat.start(TWO_PAYMENTS)
     decisions = {result.output.metadata["call_0"]["approvals"][0]["approval_id"]: True}
     for _ in range(2):
@@ -198,7 +203,7 @@ async def test_cancellation_after_an_approval_stops_the_code(chat, async_js, ban
     monkeypatch.setattr("mcp_v8._code_task.CANCEL_SECS_MAX", WAIT_SECS)
     chat.session = await async_js.session(tools=[bank.note, mcp_v8.Tool(interrupt, needs_approval=True, with_context=True)])
     first = await chat.start("await tools.interrupt(); await tools.note({text: 'continued'})")
-    call = asyncio.create_task(chat.answer(first, True))
+    call = asyncio.create_task(chat.approve(first))
     with pytest.raises(asyncio.CancelledError):
         await call
     assert ([task.status async for task in async_js.tasks(session=chat.session.name)], bank.calls) == (["cancelled"], [True])

@@ -47,13 +47,13 @@ def code_tool(
     durable: bool | None = None,
     wait_secs: float = WAIT_SECS,
     on_output: OnOutput = None,
-    require_decisions: bool = False,
+    require_decisions: bool = True,
 ) -> Tool[Any]:
     """Returns a tool with which a model runs code in the session. The options are those of `CodeTool`.
 
-    Code that waits raises `ApprovalRequired` with `Reply.request` as its metadata. Approving the tool call approves all
-    of those calls, unless the answer's metadata has `decisions`. Denying it also denies the code's later calls.
-    `require_decisions` refuses an approval without `decisions`, because a copy of it would approve the code's next call.
+    Code that waits raises `ApprovalRequired` with `Reply.request` as its metadata. An approval of the tool call must name
+    those calls in its metadata's `decisions`, because a copy of a bare `True` could approve the code's next call. With
+    `require_decisions=False`, a bare `True` approves all of them. A denial also denies the code's later calls.
     """
     if not isinstance(session._mode, Async):
         raise TypeError("this adapter takes an asynchronous session; use connect_async() or local_async()")

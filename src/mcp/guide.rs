@@ -146,6 +146,9 @@ pub(super) fn instructions(
         ),
         DataLocation::Here(directory) => {
             text.push_str(&format!(" Data is stored in {}.", directory.display()));
+            if let Some(notice) = common::config::other_data_notice(directory) {
+                text.extend([" ", notice.as_str()]);
+            }
         }
         DataLocation::Elsewhere => {}
     }

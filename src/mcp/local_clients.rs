@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use common::config::{ClientAccess, Config, McpConfig};
+use common::config::{ClientAccess, Config, McpConfig, NodeSettings};
 use runs::client_grants::GrantError;
 use serde::{Deserialize, Serialize};
 use service::Services;
@@ -23,16 +23,9 @@ pub struct ClientSettings {
 impl From<&Config> for ClientSettings {
     fn from(config: &Config) -> Self {
         Self {
-            access: Arc::clone(&config.client_access),
+            access: Arc::new(config.client_access.for_handshake()),
             mcp: config.mcp.clone(),
         }
-    }
-}
-
-impl ClientSettings {
-    /// Whether a node that ignores these settings would give the client other access.
-    pub fn define_access(&self) -> bool {
-        !self.access.is_empty() || !self.mcp.tools.is_empty()
     }
 }
 
@@ -74,15 +67,10 @@ impl LocalServer {
         let grant = services.executions.runs().grant(access.as_ref())?;
         let node = &services.config;
         // An HTTP server's settings are defaults for all. Those of a stdio process were written for one client.
-        let defaults = if !node.http.is_off() {
-            node.mcp.clone()
-        } else if guest.access.is_empty() {
-            McpConfig {
-                replies: None,
-                ..node.mcp.clone()
-            }
-        } else {
+        let defaults = if node.http.is_off() {
             McpConfig::default()
+        } else {
+            node.mcp.clone()
         };
         let mut config = Config::clone(grant.as_ref().map_or(node, |grant| &grant.config));
         config.mcp = guest.mcp.or(defaults);
@@ -115,15 +103,15 @@ fn guest_access(
     guest: &Arc<ClientAccess>,
 ) -> Result<Option<Arc<ClientAccess>>, AdmissionError> {
     let node = &services.config.client_access;
+    let mut conflicts = guest.node_settings.conflicts(&node.node_settings);
     if guest.is_empty() {
-        // The guest's tasks must keep this access when a process with other flags takes over.
-        let inherited = || Arc::new(node.inherited());
-        return Ok((services.config.http.is_off() && is_alone(services)).then(inherited));
+        // A grant withholds the node's other settings from a client without hosts, but it cannot undo these.
+        let applies = [NodeSettings::SANDBOX, NodeSettings::PROJECTS];
+        conflicts.retain(|name| applies.contains(&name.as_str()));
     }
-    let conflicts = guest.node_settings.conflicts(&node.node_settings);
     if !conflicts.is_empty() {
         Err(AdmissionError::Conflict(conflicts))
-    } else if is_alone(services) {
+    } else if is_alone(services) || guest.is_empty() {
         Ok(Some(Arc::clone(guest)))
     } else if guest == node {
         Ok(None)

@@ -2,8 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use common::config::{Config, default_directory, is_own_directory, temporary_directory};
-use common::util::error_chain::error_chain;
+use anyhow::Context as _;
+use common::config::{
+    Config, default_directory, is_own_directory, project_subdirectory, temporary_directory,
+};
 use tokio::net::UnixListener;
 
 use super::directory_lock::{
@@ -16,7 +18,7 @@ use super::scratch::Scratch;
 pub(super) enum DataDirectory {
     /// A persistent directory: either the configured one, or the default for this user and machine.
     Kept(DirectoryLock),
-    /// A temporary directory that is deleted when the node stops.
+    /// A temporary directory that is deleted when the node stops, for a node that was asked to store nothing.
     Scratch(Scratch),
 }
 
@@ -33,8 +35,8 @@ pub(super) enum DirectoryLookup {
 #[derive(Debug, thiserror::Error)]
 #[error(
     "{} is in use by process {pid}: choose a different directory with --directory-path, or use --stateless to store \
-     nothing. If an MCP client started that process, stop it and start this server first; the client will then share \
-     this server",
+     nothing. If an MCP client started that process, stop it and start this server first; a client with the same \
+     --directory-path then shares this server",
     path.display()
 )]
 pub(super) struct DirectoryInUse {
@@ -55,7 +57,7 @@ impl DataDirectory {
     /// Locks the configured directory, or finds the process that owns it.
     ///
     /// If no directory is configured, a node with sessions uses this user's default directory, so that sessions survive
-    /// a restart. It falls back to a temporary directory if the default is unusable, unless its disk is only full.
+    /// a restart. A stdio process uses its project's directory in there.
     pub async fn find(config: &Config) -> anyhow::Result<DirectoryLookup> {
         if let Some(directory) = &config.cluster.directory {
             let is_new = prepare(directory)?;
@@ -64,25 +66,25 @@ impl DataDirectory {
         if config.sessions.off {
             return Ok(DirectoryLookup::Home(Self::Scratch(Scratch::create()?)));
         }
-        match lock_default().await {
-            Ok(claimed) => Ok(claimed.into()),
-            Err(error) if would_hide_data(&error, &default_directory()) => {
-                Err(anyhow::Error::from(error)
-                    .context("the disk of the data directory is full: free some space or inodes"))
-            }
-            Err(error) => Ok(DirectoryLookup::Home(Self::temporary_fallback(&error)?)),
-        }
-    }
-
-    /// Falls back to a temporary directory, and logs `reason` with a warning that the data will not persist.
-    pub fn temporary_fallback(reason: &dyn std::error::Error) -> anyhow::Result<Self> {
-        let scratch = Scratch::create()?;
-        tracing::warn!(
-            error = error_chain(reason),
-            "using a temporary directory: sessions, tasks and tags will be lost when this node stops; set \
-             --directory-path to keep them"
-        );
-        Ok(Self::Scratch(scratch))
+        // A bucket holds one cluster, so the clients that name it must have one directory too.
+        let project = if config.http.is_off() && config.blobs.bucket.is_none() {
+            let working_directory = std::env::current_dir().context(
+                "can't find the working directory, which selects the data directory: pass --directory-path",
+            )?;
+            project_subdirectory(&working_directory)
+        } else {
+            None
+        };
+        let locked = lock_default(project.as_deref()).await.map_err(|error| {
+            let remedy = if error.is_out_of_space() {
+                "the disk of the data directory is full: free some space or inodes"
+            } else {
+                "the default data directory is unavailable: choose another with --directory-path, or use --stateless \
+                 to store nothing"
+            };
+            anyhow::Error::from(error).context(remedy)
+        });
+        Ok(locked?.into())
     }
 
     /// The directory's path.
@@ -116,34 +118,29 @@ impl From<LockOutcome> for DirectoryLookup {
     }
 }
 
-/// Whether a fallback would replace the user's data with an empty directory until the disk has space again.
-fn would_hide_data(error: &DirectoryLockError, directory: &Path) -> bool {
-    error.is_out_of_space() && has_data(directory)
-}
-
-/// Locks the default data directory, falling back to a fixed path under the system's temporary directory.
-async fn lock_default() -> Result<LockOutcome, DirectoryLockError> {
+/// Locks the default data directory, or a project's directory in it. A user who cannot have a default directory gets a
+/// fixed path under the system's temporary directory.
+async fn lock_default(project: Option<&Path>) -> Result<LockOutcome, DirectoryLockError> {
     let (own, temporary) = (default_directory(), temporary_directory());
-    match lock_if_owned(&own).await {
-        Err(error) if would_hide_data(&error, &own) => Err(error),
-        Err(DirectoryLockError::Io { source, .. }) if own != temporary => {
-            if has_data(&own) {
-                tracing::warn!(
-                    path = %own.display(),
-                    error = %source,
-                    "can't use the default data directory: its sessions, tasks and tags are unavailable"
-                );
-            } else {
-                tracing::debug!(path = %own.display(), error = %source, "can't use the default data directory");
-            }
-            lock_if_owned(&temporary).await
-        }
-        claimed => claimed,
+    let locked = lock_if_owned(&own, project).await;
+    let Err(DirectoryLockError::Io { source, .. }) = &locked else {
+        return locked;
+    };
+    // A directory that exists may hold data that this process cannot see.
+    let is_replaceable = own.symlink_metadata().is_err() || is_own_directory(&temporary);
+    let hides_data = has_data(&own) || project.is_some_and(|project| has_data(&own.join(project)));
+    if own == temporary || hides_data || !is_replaceable {
+        return locked;
     }
+    tracing::debug!(path = %own.display(), error = %source, "can't use the default data directory");
+    lock_if_owned(&temporary, project).await
 }
 
-/// Locks a default directory, unless it is a symbolic link or another user owns it.
-async fn lock_if_owned(path: &Path) -> Result<LockOutcome, DirectoryLockError> {
+/// Locks a default directory or a project's directory in it, unless the former is a symbolic link or another user's.
+async fn lock_if_owned(
+    path: &Path,
+    project: Option<&Path>,
+) -> Result<LockOutcome, DirectoryLockError> {
     let is_new = prepare(path)?;
     if !is_own_directory(path) {
         return Err(DirectoryLockError::Io {
@@ -151,5 +148,10 @@ async fn lock_if_owned(path: &Path) -> Result<LockOutcome, DirectoryLockError> {
             source: std::io::Error::other("it is a symbolic link or belongs to another user"),
         });
     }
-    DirectoryLock::acquire(path, is_new).await
+    let Some(project) = project else {
+        return DirectoryLock::acquire(path, is_new).await;
+    };
+    let path = path.join(project);
+    let is_new = prepare(&path)?;
+    DirectoryLock::acquire(&path, is_new).await
 }

@@ -29,9 +29,6 @@ pub(super) struct Hello {
     pub pid: u32,
     /// The protocol version that the sender uses after this line.
     protocol: u32,
-    /// Whether code on its node can have side effects outside the cluster. Releases before 0.3.0 do not say.
-    #[serde(default)]
-    may_call_out: Option<bool>,
     /// False for releases before 0.6.0.
     #[serde(default)]
     exchanges_settings: bool,
@@ -45,7 +42,7 @@ pub(super) enum Admission {
     Accepted {
         /// Whether the guest's code can have side effects outside the cluster.
         may_call_out: bool,
-        /// The node's own access, which a guest without any inherits.
+        /// The node's own access.
         node_access: Arc<ClientAccess>,
     },
     /// The connection stays silent until the node exits.
@@ -77,7 +74,6 @@ impl Hello {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             pid: std::process::id(),
             protocol: PROTOCOL,
-            may_call_out: None,
             exchanges_settings: true,
         }
     }
@@ -104,17 +100,12 @@ pub(super) async fn as_guest(
     let admission = if node.exchanges_settings {
         write(stream, &settings).await?;
         read(stream).await?
-    } else if settings.define_access() {
+    } else {
         let reason = format!(
             "it runs release {}, which would ignore this client's settings",
             node.version
         );
         Admission::Refused { reason }
-    } else {
-        Admission::Accepted {
-            may_call_out: node.may_call_out != Some(false),
-            node_access: Arc::default(),
-        }
     };
     Ok((node, admission))
 }
@@ -125,15 +116,7 @@ pub(super) async fn as_node(
     services: &Services,
 ) -> Result<(Hello, Result<LocalServer, String>), HelloError> {
     let guest: Hello = read(stream).await?;
-    let may_call_out = Some(services.executions.runs().may_call_out(None));
-    write(
-        stream,
-        &Hello {
-            may_call_out,
-            ..Hello::ours()
-        },
-    )
-    .await?;
+    write(stream, &Hello::ours()).await?;
     let guest = guest.check_protocol()?;
     let admit = |settings| {
         LocalServer::of_guest(services.clone(), settings).map_err(|error| error.to_string())

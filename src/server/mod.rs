@@ -59,13 +59,7 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
         Some(client) => streams::relay_until_directory_is_free(&config, client, &stop).await?,
         None => match DataDirectory::find(&config).await? {
             DirectoryLookup::Home(home) => Some(home),
-            DirectoryLookup::Holder(holder) => {
-                let taken = DirectoryInUse::from(holder);
-                if config.cluster.directory.is_some() {
-                    return Err(taken.into());
-                }
-                Some(DataDirectory::temporary_fallback(&taken)?)
-            }
+            DirectoryLookup::Holder(holder) => return Err(DirectoryInUse::from(holder).into()),
         },
     };
     let Some(mut home) = home else { return Ok(()) };
@@ -252,6 +246,9 @@ fn log_data_directory(home: &DataDirectory) {
     match home.is_persistent() {
         true => tracing::info!("data in {path}"),
         false => tracing::info!("data in {path} (temporary: deleted when this node stops)"),
+    }
+    if let Some(notice) = common::config::other_data_notice(home.path()) {
+        tracing::info!("{notice}");
     }
 }
 

@@ -1,7 +1,6 @@
 //! Startup in stdio mode: relay to the node that holds the data directory until this process can take it over.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use common::config::Config;
@@ -38,7 +37,6 @@ pub(super) async fn relay_until_directory_is_free(
     client: &mut StandardClient,
     stop: &ShutdownSignal,
 ) -> anyhow::Result<Option<DataDirectory>> {
-    let mut inherited = None;
     loop {
         let mut holder = match DataDirectory::find(config).await? {
             DirectoryLookup::Home(home) => return Ok(Some(home)),
@@ -55,17 +53,8 @@ pub(super) async fn relay_until_directory_is_free(
                 tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             }
-            Err(error) if config.cluster.directory.is_some() => return Err(error.into()),
-            Err(error) => return Ok(Some(DataDirectory::temporary_fallback(&error)?)),
+            Err(error) => return Err(error.into()),
         };
-        if let Admission::Accepted { node_access, .. } = &admission
-            && config.client_access.is_empty()
-            && inherited
-                .replace(Arc::clone(node_access))
-                .is_some_and(|previous| previous != *node_access)
-        {
-            client.forbid_repeats();
-        }
         tokio::select! {
             closed_by = use_node(config, client, holder, node, admission) => match closed_by? {
                 ClosedBy::Client => return Ok(None),

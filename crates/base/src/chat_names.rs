@@ -53,7 +53,12 @@ mod tests {
     fn only_a_chat_has_a_person() {
         assert_eq!(person_of("open-webui/ana"), Some("ana"));
         assert_eq!(person_of("open-webui/ana/chat:7"), Some("ana"));
-        for other in ["open-webui", "open-webui/", "open-webui//a", "a/open-webui/b"] {
+        for other in [
+            "open-webui",
+            "open-webui/",
+            "open-webui//a",
+            "a/open-webui/b",
+        ] {
             assert_eq!(person_of(other), None, "{other}");
         }
     }

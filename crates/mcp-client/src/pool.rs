@@ -329,11 +329,7 @@ fn free_slot_for(
         .filter(|(key, slot)| !slot.is_leased() && (!slot.is_open() || may_stop(key)))
         .min_by_key(|(key, slot)| {
             let last_used = lock(&slot.usage).last_used;
-            (
-                slot.is_open(),
-                Reverse(counts[&account_of(key)]),
-                last_used,
-            )
+            (slot.is_open(), Reverse(counts[&account_of(key)]), last_used)
         })
         .map(|(key, _)| key.clone());
     if let Some(key) = candidate {

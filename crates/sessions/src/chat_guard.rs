@@ -32,7 +32,10 @@ impl Sessions {
             return Ok(is_chat(&Name::from_stored(&session.name)));
         }
         // A commit does not have the name of its deleted session, so ask whether the owner has any chats.
-        let of_people = format!("{}{OWNER_PREFIX}{owner}/", Name::non_admin_prefix().as_stored());
+        let of_people = format!(
+            "{}{OWNER_PREFIX}{owner}/",
+            Name::non_admin_prefix().as_stored()
+        );
         for prefix in [
             Name::from_stored(&of_people),
             Name::new(owner.record(), SESSION_PREFIX),

@@ -33,7 +33,9 @@ pub enum Error {
         bytes: usize,
     },
     /// The name is that of a chat in Open WebUI, but the owner is not its person.
-    #[error("session names that start with `open-webui/` are reserved for the chats of Open WebUI's people")]
+    #[error(
+        "session names that start with `open-webui/` are reserved for the chats of Open WebUI's people"
+    )]
     ChatName,
     /// A purge names a session that still exists.
     #[error("the session is not deleted: delete it before you purge it")]

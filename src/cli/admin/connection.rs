@@ -10,7 +10,7 @@ use base::tls::is_certificate_error;
 use cluster::peers::{PeerChannel, may_have_taken_effect};
 use cluster::proto::admin_client::AdminClient;
 use cluster::proto::{AdminMember, NodeStatusReply, NodeStatusRequest, Target};
-use common::config::{CredentialSource, default_directory, is_own_directory};
+use common::config::{CredentialSource, default_directory, is_own_directory, project_subdirectory};
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -471,12 +471,16 @@ pub fn member<'a>(status: &'a NodeStatusReply, name: &str) -> Option<&'a AdminMe
         })
 }
 
-/// The admin socket of this user's node in the default directory. Returns `None` if something listens on the default
-/// port, because that node and this one would belong to different clusters.
+/// The admin socket of this user's node in the default directory, or else of this project's stdio clients. Returns
+/// `None` if something listens on the default port, because that node and this one would belong to different clusters.
 fn own_socket() -> Option<PathBuf> {
     let directory = default_directory();
     let own = is_own_directory(&directory);
-    let socket = directory.join("admin.sock");
+    let mut socket = directory.join("admin.sock");
+    if !socket.exists() {
+        let project = project_subdirectory(&std::env::current_dir().ok()?)?;
+        socket = directory.join(project).join("admin.sock");
+    }
     let address = ENDPOINT
         .parse()
         .expect("the default endpoint is a valid address");

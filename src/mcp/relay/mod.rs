@@ -78,11 +78,6 @@ where
         }
     }
 
-    /// Keeps the unanswered runs from being sent to the next node, which would give them other access.
-    pub fn forbid_repeats(&mut self) {
-        lock(&self.memory).forbid_repeats();
-    }
-
     /// Relays to this process's own node. It has no successor, so its shutdown errors are passed to the client.
     pub async fn relay_to_own_node(&mut self, node: impl AsyncRead + AsyncWrite) -> ClosedBy {
         self.relay_messages(node, false).await

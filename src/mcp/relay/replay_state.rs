@@ -96,14 +96,6 @@ impl ReplayState {
         }
     }
 
-    /// Treats all unanswered requests as if they may have had side effects.
-    pub fn forbid_repeats(&mut self) {
-        for waiting in self.waiting.values_mut() {
-            waiting.is_sent = true;
-            waiting.may_have_called_out = true;
-        }
-    }
-
     /// Forgets a request that has been answered.
     pub fn mark_answered(&mut self, id: &RequestId) {
         self.waiting.remove(id);

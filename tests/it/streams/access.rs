@@ -13,6 +13,7 @@ use crate::support::web_server::WebServer;
 use crate::support::{Node, wait_until};
 
 const READ_NAME: &str = "require('fs').readFileSync('/mnt/project/name', 'utf8')";
+const LIST_MOUNTS: &str = "require('fs').readdirSync('/mnt')";
 const SECRET: &str = "secrets.KEY = { value = '0123456789abcdef', hosts = ['a.example'] }";
 
 impl User {
@@ -115,17 +116,11 @@ async fn clients_and_their_tasks_keep_their_own_access() {
     let mut plain = user.client().await;
     assert_eq!(first.run(&probe, "a").await, of_a);
     assert_eq!(second.run(&probe, "b").await, of_b);
-    assert_eq!(plain.run(&probe, "c").await, of_a);
-    let mut command = user.program();
-    command.arg("--allow-commands=false");
-    let mut declining = Client::start(command).await;
+    let of_plain = probe.replace(READ_NAME, LIST_MOUNTS);
     assert_eq!(
-        declining
-            .run("require('fs').readdirSync('/mnt')", "c")
-            .await,
-        json!([])
+        plain.run(&of_plain, "c").await,
+        json!([[], false, false, false, false])
     );
-    declining.disconnect().await;
     first.run("const shared = 7", "a").await;
     assert_eq!(
         second.run(&format!("shared + {READ_NAME}"), "a").await,
@@ -149,15 +144,17 @@ async fn clients_and_their_tasks_keep_their_own_access() {
     let mut large = user.open("C", &format!("allow-net = {hosts:?}")).await;
     let tasks = [
         (first.create_task().await, "A"),
-        (plain.create_task().await, "A"),
         (large.create_task().await, "C"),
     ];
+    let listing = json!({"code": format!("await signal('go'); {LIST_MOUNTS}")});
+    let task_of_plain = plain.body("task_create", listing).await["task_id"].take();
     plain.disconnect().await;
     large.disconnect().await;
     user.take_over(&second).await;
     for (task, project) in tasks {
         assert_eq!(second.finish_task(&task).await, project);
     }
+    assert_eq!(second.finish_task(&task_of_plain).await, json!([]));
     assert_eq!(second.run(&probe, "d").await, of_b);
     let mut first = user.open("A", &settings("a", &servers[0])).await;
     assert_eq!(first.run(&probe, "e").await, of_a);
@@ -193,6 +190,44 @@ async fn a_node_without_access_applies_a_guests_or_refuses_it() {
         assert!(message.contains(name), "{message}");
     }
     assert_eq!(guest.run(READ_NAME, "s").await, "A");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_without_flags_gets_nothing_from_a_server() {
+    let user = User::new();
+    let web = WebServer::start().await;
+    let settings = format!(
+        "allow-net = ['{0}']\nsecrets.KEY = {{ value = '0123456789abcdef', hosts = ['{0}'] }}\n\
+         mcp_servers.notes.command = 'true'",
+        web.host()
+    );
+    let mut command = user.editor("server", &settings);
+    command.args(["--http-port", "0"]);
+    let _node = Node::spawn(command, 1).await;
+    let mut plain = user.client().await;
+    assert!(
+        plain
+            .instructions
+            .starts_with("Runs JavaScript and TypeScript."),
+        "{}",
+        plain.instructions
+    );
+    assert_eq!(plain.run(LIST_MOUNTS, "s").await, json!([]));
+    for code in [
+        format!("await fetch('{}')", web.url("/")),
+        "await tools.notes.list()".to_owned(),
+    ] {
+        let reply = plain.call("run_js", json!({"code": code})).await;
+        assert_eq!(reply["isError"], true, "{reply}");
+        assert!(!reply.to_string().contains("exited"), "{reply}");
+    }
+    assert!(web.requests().is_empty());
+
+    // An agent would copy a project for this client.
+    let other = User::new();
+    let _holder = other.open("A", "projects-path = '.'").await;
+    let message = refusal(other.program()).await;
+    assert!(message.contains("the mount `projects`"), "{message}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -297,8 +332,8 @@ async fn replies_and_tools_are_chosen_per_client() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_earlier_release_shares_only_with_clients_that_set_no_access() {
-    let Some(binary) = released::binary(5) else {
+async fn the_previous_release_neither_gives_nor_gets_access() {
+    let Some(binary) = released::binary(7) else {
         return;
     };
     let user = User::new();
@@ -311,23 +346,16 @@ async fn an_earlier_release_shares_only_with_clients_that_set_no_access() {
             .arg(user.data());
         command
     };
-    let mut old = Client::start(old_program()).await;
-    old.body("tag_put", json!({"name": "shared", "value": 7}))
-        .await;
-    assert!(
-        refusal(user.editor("B", ""))
-            .await
-            .contains("release 0.5.0")
-    );
+    let mut command = old_program();
+    command.args(["--mount", "data=/usr"]);
+    let mut old = Client::start(command).await;
+    assert_eq!(old.run(LIST_MOUNTS, "s").await, json!(["data"]));
     let mut new = user.client().await;
-    assert_eq!(
-        new.body("tag_get", json!({"name": "shared"})).await["value"],
-        7
-    );
-    user.take_over(&new).await;
+    assert_eq!(new.run(LIST_MOUNTS, "s").await, json!([]));
+    new.disconnect().await;
+    old.disconnect().await;
+
+    let _holder = user.open("A", "").await;
     let mut old = Client::start(old_program()).await;
-    assert_eq!(
-        old.body("tag_get", json!({"name": "shared"})).await["value"],
-        7
-    );
+    assert_eq!(old.run(LIST_MOUNTS, "t").await, json!([]));
 }

@@ -1,7 +1,8 @@
-//! Tests of MCP over stdio, as desktop clients use it. All such processes on a machine share one service, which
+//! Tests of MCP over stdio, as desktop clients use it. All such processes of a data directory share one service, which
 //! survives the exit of any of them.
 
 mod access;
+mod directories;
 mod takeover;
 
 use std::os::unix::fs::MetadataExt as _;
@@ -29,16 +30,17 @@ impl User {
         self.0.path().join("mcp-v8")
     }
 
-    /// The program for a client that reads structured replies.
+    /// The program, told to share the directory [`Self::data`].
     fn program(&self) -> Command {
-        let mut command = self.without_settings();
-        command.env("MCP_V8_MCP_REPLIES", "structured");
+        let mut command = self.with_default_directory();
+        command.env("MCP_V8_DIRECTORY_PATH", self.data());
         command
     }
 
-    fn without_settings(&self) -> Command {
+    fn with_default_directory(&self) -> Command {
         let mut command = program();
         command
+            .env("MCP_V8_MCP_REPLIES", "structured")
             .env("XDG_DATA_HOME", self.0.path())
             .env("TMPDIR", self.0.path());
         command
@@ -232,12 +234,11 @@ async fn stdio_clients_share_state_across_exits() {
     stays.disconnect().await;
 }
 
-/// Stdio clients also share an HTTP server's state. A second server, and a stateless one, both report that they store
-/// nothing on disk.
+/// A stdio client can share an HTTP server's state. A stateless one reports that it stores nothing on disk.
 #[tokio::test]
-async fn server_is_shared_and_second_server_warns() {
+async fn server_is_shared() {
     let user = User::new();
-    let mut command = user.program();
+    let mut command = user.with_default_directory();
     command.args(["--http-port", "0"]);
     let node = Node::spawn(command, 1).await;
     let mut client = user.client().await;
@@ -247,20 +248,7 @@ async fn server_is_shared_and_second_server_warns() {
         .await;
     assert_eq!(seen["result"], 2, "{seen}");
 
-    let mut command = user.program();
-    command.args(["--http-port", "0"]);
-    let second = Node::spawn(command, 1).await;
-    let (_, alone) = second
-        .exec(json!({ "code": "typeof n", "session": "shared" }))
-        .await;
-    assert_eq!(alone["result"], "undefined", "{alone}");
-    second.signal(Signal::TERM);
-    let (code, log) = second.wait_for_exit().await;
-    let holder = format!("in use by process {}", node.pid());
-    assert!(code == Some(0) && log.contains(&holder), "{log}");
-    assert!(log.contains("--directory-path"), "{log}");
-
-    let mut stateless = user.program();
+    let mut stateless = user.with_default_directory();
     stateless.arg("--stateless");
     let alone = Client::start(stateless).await;
     assert!(

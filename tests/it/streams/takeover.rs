@@ -79,21 +79,17 @@ async fn a_closing_client_lets_the_runs_of_others_finish() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_run_is_not_repeated_with_other_inherited_access() {
+async fn a_repeated_run_gains_no_access_from_the_next_node() {
     let user = User::new();
     let _holder = user.client().await;
     let successor = user.open("B", "").await;
     let mut plain = user.client().await;
-    let call = plain
-        .start_run(
-            "console.log('started'); await new Promise(done => setTimeout(done, 25000))",
-            None,
-        )
-        .await;
+    let code = "console.log('started'); await sleep(3000); require('fs').readdirSync('/mnt')";
+    let call = plain.start_run(code, None).await;
     plain.wait_for_method("notifications/message").await;
     signal(plain.pid().cast_signed(), Signal::STOP);
     user.take_over(&successor).await;
     signal(plain.pid().cast_signed(), Signal::CONT);
     let reply = plain.wait_for_response(call).await;
-    assert!(reply.to_string().contains("outcome_unknown"), "{reply}");
+    assert_eq!(reply["structuredContent"]["result"], json!([]), "{reply}");
 }

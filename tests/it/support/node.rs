@@ -1,7 +1,7 @@
 //! Helpers for running the built binary, either to completion or as a node.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
 use reqwest::Client;
@@ -17,19 +17,36 @@ use super::{NodeLog, PATIENCE};
 pub fn program() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_mcp-v8"));
     // Put the nodes' data under Cargo's temporary directory instead of the shared system one.
-    let temporary = Path::new(env!("CARGO_TARGET_TMPDIR")).join("nodes");
+    let temporary = shared_temporary_directory();
     std::fs::create_dir_all(&temporary).expect("a directory for temporary files");
     command.env_clear().env("TMPDIR", temporary);
     command.stdin(Stdio::null()).kill_on_drop(true);
     command
 }
 
+fn shared_temporary_directory() -> PathBuf {
+    Path::new(env!("CARGO_TARGET_TMPDIR")).join("nodes")
+}
+
 /// Runs the command to completion.
 pub async fn run(command: &mut Command) -> ProcessOutput {
+    // A server refuses to start while that of another test has the default data directory.
+    let shared = shared_temporary_directory();
+    let is_shared = command
+        .as_std()
+        .get_envs()
+        .any(|(name, value)| name == "TMPDIR" && value == Some(shared.as_os_str()));
+    let own = is_shared.then(|| tempfile::tempdir_in(&shared).expect("a temporary directory"));
+    if let Some(own) = &own {
+        command.env("TMPDIR", own.path());
+    }
     let output = timeout(PATIENCE, command.output())
         .await
         .expect("TIMEOUT waiting for the process to exit")
         .expect("spawn the process");
+    if is_shared {
+        command.env("TMPDIR", shared);
+    }
     output.into()
 }
 

@@ -23,9 +23,9 @@ pub struct ClientAccess {
     npm_hosts: Vec<String>,
     /// The settings that only a whole node can have.
     pub node_settings: NodeSettings,
-    /// Whether the client has no such settings of its own, and got these from the process that runs the node.
+    /// Set in tasks of release 0.7.0 and earlier whose client got this access from the process that ran the node.
     is_inherited: bool,
-    /// Whether the client has asked for no access, as with `mount = []`.
+    /// Tells a node of release 0.7.0 not to give its own access to a client that has none.
     is_declined: bool,
 }
 
@@ -52,28 +52,25 @@ impl ClientAccess {
             access.npm_registry = packages.registry.as_ref().map(ToString::to_string);
             access.npm_hosts = settings.npm_hosts.clone().unwrap_or_default();
         }
-        let lists = [
-            &settings.mount,
-            &settings.allow_net,
-            &settings.allow_packages,
-        ];
-        access.is_declined = access.is_empty()
-            && (settings.allow_commands.is_some() || lists.iter().any(|list| list.is_some()));
         access
     }
 
-    /// The same access, for a client that has no such settings of its own.
+    /// The form that a client sends to another process's node.
     #[must_use]
-    pub fn inherited(&self) -> Self {
+    pub fn for_handshake(&self) -> Self {
         Self {
-            is_inherited: true,
+            is_declined: self.is_empty(),
             ..self.clone()
         }
     }
 
-    /// Whether no setting grants or declines access, or requires approval.
+    /// Whether no setting grants access or requires approval.
     pub fn is_empty(&self) -> bool {
-        *self == Self::default()
+        let empty = Self {
+            is_declined: self.is_declined,
+            ..Self::default()
+        };
+        *self == empty
     }
 
     /// Whether `fetch` may reach any host.

@@ -57,7 +57,10 @@ pub use client_access::ClientAccess;
 pub use cluster::ClusterConfig;
 pub use cluster::backup::BackupConfig;
 pub use cluster::blobs::{BlobCopies, BlobsConfig, BlobsTable, BucketConfig, S3Durability};
-pub use cluster::data_directory::{default_directory, is_own_directory, temporary_directory};
+pub use cluster::data_directory::{
+    default_directory, is_own_directory, other_data_notice, project_subdirectory,
+    temporary_directory,
+};
 pub use cluster::error::ClusterError;
 pub use commands::{CommandLimits, CommandsConfig, CommandsError};
 pub use dify::DifyConfig;

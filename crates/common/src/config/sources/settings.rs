@@ -237,6 +237,8 @@ settings! {
     audit_strict: bool,
 
     /// Store this node's data in this directory [default: mcp-v8 in the user's data directory]
+    ///
+    /// Over stdio, each working directory has its own default. Clients that name the same directory share their data.
     #[arg(long, value_name = "PATH", alias = "heap-dir", help_heading = "Cluster")]
     #[serde(alias = "heap-dir")]
     directory_path: PathBuf,

@@ -390,7 +390,7 @@ async def main(program: str, home: str) -> None:
         await guarded(program, f"{home}/guarded")
         for way, place in [("through the node", home), ("alone", f"{home}/alone")]:
             places = {"XDG_DATA_HOME": place, "TMPDIR": home}
-            stdio = StdioServerParameters(command=program, args=["--mcp-replies", "structured"], env=places)
+            stdio = StdioServerParameters(command=program, args=["--mcp-replies", "structured", "--directory-path", f"{place}/mcp-v8"], env=places)
             await everything(f"stdio, {way}", stdio, newest, mode="auto", log_level="info")
             await everything(f"stdio, {way}, legacy", stdio, older, mode="legacy")
     finally:

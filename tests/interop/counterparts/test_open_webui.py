@@ -66,7 +66,8 @@ class OpenWebUiTests(unittest.TestCase):
         variables = documented_variables(PAGE, "MCP_V8_PYTHON") | documented_variables(PAGE, "JWT_SECRET") | {"JWT_SECRET": SECRET_KEY}
         cls.cluster = cls.enterClassContext(compose_cluster(variables))
         key = cls.cluster.create_key("open-webui")
-        cls.nodes = cls.enterClassContext(httpx.Client(base_url=URL, headers={"Authorization": f"Bearer {key}"}, timeout=TIMEOUT_SECS))
+        admin = {"Authorization": f"Bearer {cls.cluster.create_key('operator', '--role=admin')}"}
+        cls.nodes = cls.enterClassContext(httpx.Client(base_url=URL, headers=admin, timeout=TIMEOUT_SECS))
         cls.model = cls.enterClassContext(ChatModel())
         cls.connections = substitute(code_block(PAGE, containing='"server_type"'), "mcpv8_…", key)
         environment = QUIET | {
@@ -160,12 +161,13 @@ class OpenWebUiTests(unittest.TestCase):
 
         chat_id = page.url.rpartition("/c/")[2]
         session = f"/api/sessions/{quote(f'open-webui/{self.ana.id}/chat:{chat_id}', safe='')}"
-        killed = self.cluster.node(self.nodes.get(session).json()["node"])
+        owner = {"owner": f"open-webui:open-webui/{self.ana.id}"}
+        killed = self.cluster.node(self.nodes.get(session, params=owner).json()["node"])
         killed.kill()
         self.addCleanup(killed.restart)
         result = self.ask(page, "And the grand total?", lambda _: Call("run_python", {"code": "int(totals.sum())"}))
         self.assertEqual(reply_text(result), "Result:\n89")
-        self.assertNotEqual(self.nodes.get(session).json()["node"], killed.name)
+        self.assertNotEqual(self.nodes.get(session, params=owner).json()["node"], killed.name)
         messages.get_by_role("button", name="Open", exact=True).last.click()
         expect(page.get_by_role("cell", name="42", exact=True)).to_have_count(2)
         self.screenshot(page, "2-after-the-crash")

@@ -107,7 +107,7 @@ def test_only_the_model_gets_a_shortened_text(chat):
     assert chat.call("GET", "/files/excerpt", path="long.txt", start_line=2, end_line=3)["content"] == "line 2\r\nline 3\r\n"
 
 
-def test_reading_creates_no_session(api):
+def test_reading_creates_no_session(api, admin):
     user = unique()
     chat = api.chat(user, "chat:1")
     assert names(chat) == chat.call("GET", "/files/search")["results"] == []
@@ -116,9 +116,9 @@ def test_reading_creates_no_session(api):
     for method, route in ("GET", "/files/read"), ("GET", "/files/view"), ("GET", "/files/search"), ("DELETE", "/files/delete"):
         assert chat.send(method, route, path="AGENTS.md").problem == (404, "file_not_found"), route
     assert chat.send("POST", "/files/move", {"source": "a", "destination": "b"}).problem == (404, "file_not_found")
-    assert not any(user in name for name in session_names(api))
+    assert not any(user in name for name in session_names(admin))
     write(chat, "a", "")
-    assert f"open-webui/{user}/chat:1" in session_names(api)
+    assert f"open-webui/{user}/chat:1" in session_names(admin)
 
 
 def test_bad_input_changes_nothing(api, chat):
@@ -203,10 +203,10 @@ def escapes(target):
     yield from (f"/open-webui{separator}{target[1:]}" for separator in ("/", "//", "/./", "/%2F", "/..%2F", "/..%5C", "/..\\", "/;/"))
 
 
-def check_only_the_protocol_is_reachable(api):
+def check_only_the_protocol_is_reachable(api, admin, owner):
     write(api.chat("ana", "chat:1"), "secret.txt", SECRET)
-    file = f"/api/sessions/{quote('open-webui/ana/chat:1', safe='')}/files/secret.txt"
-    assert api.send("GET", file).content == SECRET.encode()
+    file = f"/api/sessions/{quote('open-webui/ana/chat:1', safe='')}/files/secret.txt?owner=open-webui:{owner}/ana"
+    assert admin.send("GET", file).content == SECRET.encode()
     ben = api.with_headers(("X-User-Id", "ben"), ("Accept", "text/html"))
     requests = [("GET", target) for target in (file, "/api/sessions", "/metrics", "/ui/", "/")]
     requests += [("POST", target) for target in ("/api/exec", "/mcp", "/message?sessionId=1", "/dify/v1/sandbox/run")]
@@ -218,17 +218,18 @@ def check_only_the_protocol_is_reachable(api):
         assert ben.send("GET", f"/open-webui{unsupported}").problem == (404, "not_found"), unsupported
 
 
-def test_nothing_else_is_under_the_prefix(api):
-    check_only_the_protocol_is_reachable(api)
+def test_nothing_else_is_under_the_prefix(api, admin):
+    check_only_the_protocol_is_reachable(api, admin, "application")
 
 
 def test_nothing_else_is_under_a_prefix_that_the_public_url_has(start_node):
-    check_only_the_protocol_is_reachable(start_node('public-url = "https://example.com/open-webui"'))
+    api = start_node('public-url = "https://example.com/open-webui"')
+    check_only_the_protocol_is_reachable(api, api, "admin")
 
 
 def test_a_query_cannot_choose_the_owner(admin, api):
     write(api.chat("ana", "chat:1"), "secret.txt", SECRET)
-    for query in "owner=application", "%6Fwner=application", "owner=application&owner=admin":
+    for query in "owner=application", "%6Fwner=application", "owner=application&owner=admin", "owner=open-webui:application/ana":
         response = admin.chat("ana", "chat:1").send("GET", f"/files/view?path=secret.txt&{query}")
         assert response.status in (400, 404), query
     assert admin.chat("ana", None).send("POST", "/run/js", {"code": "1"}, owner="application").problem == (400, "invalid_request")
@@ -253,5 +254,5 @@ def test_the_table_sets_an_expiry_and_withholds_images(start_node):
     write(api.chat("ben", None), "a", "")
     api.chat("cy", None).call("POST", "/files/mkdir", {"path": "a"})
     for user in "ana", "ben", "cy":
-        assert api.call("GET", f"/api/sessions/open-webui%2F{user}")["idle_secs"] == 86400
+        assert api.call("GET", f"/api/sessions/open-webui%2F{user}", owner=f"open-webui:admin/{user}")["idle_secs"] == 86400
     assert "run_command" not in json.dumps(api.call("GET", "/open-webui/openapi.json"))

@@ -25,7 +25,7 @@ def write_json(file, value):
 
 
 class App:
-    """A client in a new project directory. Clients with the same `home` share their settings and the default data directory."""
+    """A client in a new project directory. Clients with the same `home` share their settings."""
 
     # The section of docs/clients.md.
     title: str

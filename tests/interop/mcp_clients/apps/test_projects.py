@@ -1,4 +1,4 @@
-"""Two stdio clients of one user share the default data directory, but not their access."""
+"""Two stdio clients that name one data directory share their sessions, but not their access."""
 
 import json
 
@@ -10,6 +10,7 @@ from .conversation import Conversation
 
 def add_documented_entry(app):
     entry = substitute(code_block("docs/shared-directory.md", containing='"mcpServers"'), "/path/to/project", str(app.project))
+    entry = substitute(entry, "/path/to/data", str(app.home / "data"))
     app.add_stdio_server_with(json.loads(entry)["mcpServers"]["js"]["args"])
 
 

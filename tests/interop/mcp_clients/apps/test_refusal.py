@@ -11,9 +11,12 @@ REMEDY = "--directory-path"
 class Refusal(AppTest):
     def refused_app(self, app_type):
         app = self.new_app(app_type)
-        node = self.enterContext(app.shell("mcp-v8 --http-port=0"))
+        # A file keeps the flag out of the client's settings.
+        config = app.home / "shared.toml"
+        config.write_text(f'directory-path = "{app.home}/data"')
+        node = self.enterContext(app.shell(f"mcp-v8 --http-port=0 --config={config}"))
         node.first_line()
-        app.add_stdio_server(f"--mcp-servers={server_list(app.home, 'warehouse')}")
+        app.add_stdio_server(f"--config={config}", f"--mcp-servers={server_list(app.home, 'warehouse')}")
         return app
 
     def check_shows_remedy(self, client):

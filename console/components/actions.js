@@ -1,5 +1,6 @@
 // Buttons, forms, dialogs and toasts: everything that runs an action and reports its outcome.
 
+import { randomId } from "../lib/api.js";
 import { fill, h, uniqueId } from "../lib/dom.js";
 import { errorNotice, isAbort, notice, showErrorIn } from "./basics.js";
 import { icon } from "./icons.js";
@@ -16,15 +17,18 @@ export function toast(message) {
   setTimeout(() => element.remove(), TOAST_MS);
 }
 
+/** @param {HTMLElement} element */
+function showUntilDismissed(element) {
+  element.append(button("Dismiss", () => element.remove(), { icon: "close", kind: "quiet icon-only" }));
+  fill(toasts, element);
+}
+
 /**
  * Shows an error until it is dismissed, so that its request id can be copied.
  * @param {unknown} error
  */
 export function reportError(error) {
-  if (isAbort(error)) return;
-  const element = errorNotice(error);
-  element.append(button("Dismiss", () => element.remove(), { icon: "close", kind: "quiet icon-only" }));
-  fill(toasts, element);
+  if (!isAbort(error)) showUntilDismissed(errorNotice(error));
 }
 
 /**
@@ -93,18 +97,29 @@ export function form(action, fields, buttons) {
 }
 
 /**
- * Opens a modal dialog that closes once its action has succeeded.
- * @param {{ title: string, content: Child, confirm: string, kind?: string, action: () => unknown }} options
+ * Opens a modal dialog that closes once its action has succeeded. The action passes `signal` to each of its requests,
+ * so that closing the dialog ends their retries. Its `idempotencyKey` is the same for each press of the button.
+ * @param {{ title: string, content: Child, confirm: string, kind?: string, action: (signal: AbortSignal, idempotencyKey: string) => unknown }} options
  */
 export function openDialog({ title, content, confirm, kind, action }) {
   const titleId = uniqueId();
   const dialog = h("dialog", { "aria-labelledby": titleId }, h("h2", { id: titleId }, title));
+  const lifetime = new AbortController();
+  const idempotencyKey = randomId();
   const submit = async () => {
-    await action();
+    try {
+      await action(lifetime.signal, idempotencyKey);
+    } catch (error) {
+      if (!lifetime.signal.aborted) throw error;
+      showUntilDismissed(notice("warn", `“${confirm}” will not be sent again, but the server may already have received it. Check before you repeat it.`));
+    }
     dialog.close();
   };
   dialog.append(form(submit, content, [button("Cancel", () => dialog.close()), submitButton(confirm, kind)]));
-  dialog.addEventListener("close", () => dialog.remove());
+  dialog.addEventListener("close", () => {
+    lifetime.abort();
+    dialog.remove();
+  });
   document.body.append(dialog);
   dialog.showModal();
 }

@@ -74,12 +74,12 @@ function askedAgo(taskId, ask) {
 
 /**
  * The choices for a call that may or may not have taken effect.
- * @param {{ again: () => Promise<void>, fail: () => Promise<void>, supply: (response: Json) => Promise<void> }} resolve
+ * @param {{ again: () => Promise<void>, fail: () => Promise<void>, supply: (response: Json, signal: AbortSignal) => Promise<void> }} resolve
  */
 function outcomeForm({ again, fail, supply }) {
   const enterResponse = () => {
     const control = schemaControl(RESPONSE_SCHEMA, "The response that the program receives", true);
-    openDialog({ title: "Enter the response", content: control.element, confirm: "Continue the task", action: () => supply(control.read()) });
+    openDialog({ title: "Enter the response", content: control.element, confirm: "Continue the task", action: (signal) => supply(control.read(), signal) });
   };
   return form(
     (choice) => (choice === "again" ? again() : fail()),
@@ -126,15 +126,18 @@ export function argumentSummary(approval) {
 
 /** @param {Approval} approval */
 export function approvalCard(approval) {
-  /** @param {{ approve: boolean, reason?: string, outcome?: Json }} decision */
-  async function decide(decision) {
-    await post(path`/api/tasks/${approval.task_id}/approvals/${approval.approval_id}`, decision);
+  /**
+   * @param {{ approve: boolean, reason?: string, outcome?: Json }} decision
+   * @param {AbortSignal} [signal]
+   */
+  async function decide(decision, signal) {
+    await post(path`/api/tasks/${approval.task_id}/approvals/${approval.approval_id}`, decision, { signal });
     toast(approval.kind === "outcome" ? "Resolved" : decision.approve ? "Approved" : "Denied");
   }
   const deny = () => {
     const reason = h("input", { type: "text" });
     const content = field("Reason (optional)", reason, "The program receives the reason in a NotAllowedError.");
-    const action = () => decide({ approve: false, reason: reason.value || undefined });
+    const action = (/** @type {AbortSignal} */ signal) => decide({ approve: false, reason: reason.value || undefined }, signal);
     openDialog({ title: "Deny this call", content, confirm: "Deny", kind: "danger", action });
   };
   const controls =
@@ -142,7 +145,7 @@ export function approvalCard(approval) {
       ? outcomeForm({
           again: () => decide({ approve: true }),
           fail: () => decide({ approve: false }),
-          supply: (outcome) => decide({ approve: false, outcome }),
+          supply: (outcome, signal) => decide({ approve: false, outcome }, signal),
         })
       : form(() => decide({ approve: true }), null, [submitButton("Approve"), button("Deny…", deny)]);
   return requestCard(
@@ -160,10 +163,13 @@ export function approvalCard(approval) {
  * @param {Me} me
  */
 export function questionCard({ task_id, name, belongs_to, ask }, me) {
-  /** @param {Json} value */
-  async function answer(value) {
+  /**
+   * @param {Json} value
+   * @param {AbortSignal} [signal]
+   */
+  async function answer(value, signal) {
     const query = { question: ask.id, owner: ownerOf({ belongs_to }, me) };
-    await post(path`/api/tasks/${task_id}/signals/${ask.name}`, value ?? null, { query, idempotencyKey: randomId() });
+    await post(path`/api/tasks/${task_id}/signals/${ask.name}`, value ?? null, { query, idempotencyKey: randomId(), signal });
     toast("Answer sent");
   }
   const context = [taskLink(task_id, name), askedAgo(task_id, ask), ask.until && ["expires ", timeAgo(ask.until)]];

@@ -31,11 +31,26 @@ export function changesPane(agent, { signal, me }) {
   const totals = h("div", "meta grow");
   const state = h("div", "stack", loading());
   const files = fileList(fileDiff);
-  const actions = projectActions(agent, signal);
+  const empty = emptyState("file", "No changes", "Files that the agent adds, changes or removes appear here.");
+  const startHeading = h("h3", "label", "Since the start");
+  const pendingFiles = fileList(fileDiff);
+  const pendingPart = h("div", { class: "stack pending-changes", hidden: true }, h("h3", "label", "Since the last apply"), pendingFiles.elements, startHeading);
+  const diffs = { all: "", pending: "" };
+  /** An apply writes the changes since the last one, which can include the removal of a file that the whole diff lacks. */
+  const showPending = () => {
+    pendingPart.hidden = diffs.pending === "" || diffs.pending === diffs.all;
+    startHeading.hidden = diffs.all === "";
+    empty.hidden = !pendingPart.hidden;
+    pendingFiles.update(pendingPart.hidden ? [] : parseDiff(diffs.pending));
+  };
+  const actions = projectActions(agent, signal, (pending) => {
+    diffs.pending = pending;
+    showPending();
+  });
   const save = async () => saveFile(`${shortId(agent.agent_id)}.patch`, new Blob([await readDiff(agent.agent_id, signal)]));
   const download = button("Download the patch", save, { icon: "download", kind: "quiet icon-only" });
   const buttons = h("div", "actions", download, agent.project && me.role !== "viewer" && [actions.refresh, actions.undo, actions.apply]);
-  const body = h("div", { class: "stack scroller", tabindex: 0, role: "group", "aria-label": "Changed files" }, state, files.elements);
+  const body = h("div", { class: "stack scroller", tabindex: 0, role: "group", "aria-label": "Changed files" }, pendingPart, state, files.elements);
   /** @type {string | undefined} */
   let shownVersion;
 
@@ -43,11 +58,13 @@ export function changesPane(agent, { signal, me }) {
   const load = coalesced(async () => {
     const startMs = performance.now();
     try {
-      const diff = parseDiff(await readDiff(agent.agent_id, signal));
+      diffs.all = await readDiff(agent.agent_id, signal);
+      const diff = parseDiff(diffs.all);
+      showPending();
       files.update(diff);
       download.hidden = !diff.length;
       fill(totals, diffTotals(diff));
-      fill(state, !diff.length && emptyState("file", "No changes", "Files that the agent adds, changes or removes appear here."));
+      fill(state, !diff.length && empty);
     } catch (error) {
       if (isAbort(error)) return;
       // An outdated diff beside the Apply button would mislead.

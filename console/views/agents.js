@@ -4,7 +4,7 @@ import { button, openDialog } from "../components/actions.js";
 import { badge, emptyState, field, pageHeader, tabs, timeAgo } from "../components/basics.js";
 import { pagedList } from "../components/table.js";
 import { address } from "../lib/address.js";
-import { post, randomId, request } from "../lib/api.js";
+import { post, request } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { formatCount, humanize, shortId } from "../lib/format.js";
 
@@ -44,9 +44,9 @@ async function openStartDialog(signal) {
     title: "Start an agent",
     content: [field("Task", prompt), field("Project", project, "The agent works on a copy. The project changes only when you apply the result."), field("Model", model)],
     confirm: "Start",
-    async action() {
+    async action(dialogSignal, idempotencyKey) {
       const body = { prompt: prompt.value, project: project.value || undefined, model: model.value || undefined };
-      const agent = await post("/api/agents", body, { idempotencyKey: randomId() });
+      const agent = await post("/api/agents", body, { idempotencyKey, signal: dialogSignal });
       location.hash = address("agents", agent.agent_id);
     },
   });

@@ -59,7 +59,7 @@ export function playgroundView({ root, query, signal, me }) {
   code.input.placeholder = "Write code here, or pick an example.";
   code.refresh();
 
-  /** Files that are sent with each run, because there is no session to hold them. @type {Map<string, FileContents>} */
+  /** Files that are sent with each run, until there is a session to hold them. @type {Map<string, { blob: Blob, base64: string }>} */
   const attachments = new Map();
   const attachmentList = h("div", "actions attachments");
   const status = h("div", { class: "meta grow", role: "status" });
@@ -74,11 +74,12 @@ export function playgroundView({ root, query, signal, me }) {
       code: code.input.value,
       language: language.value === "auto" ? undefined : language.value,
       session: session.input.value || undefined,
-      files: attachments.size ? Object.fromEntries(attachments) : undefined,
+      files: attachments.size ? Object.fromEntries([...attachments].map(([name, { base64 }]) => [name, { base64 }])) : undefined,
     };
   }
 
   async function run() {
+    await moveAttachments();
     const body = requestBody();
     const log = liveLog();
     const ending = h("div", "stack");
@@ -110,8 +111,9 @@ export function playgroundView({ root, query, signal, me }) {
   }
 
   async function runAsTask() {
+    await moveAttachments();
     if (attachments.size) {
-      fill(output, errorNotice(new Error("A task cannot carry attached files. Enter a session name, and upload the files again.")));
+      fill(output, errorNotice(new Error("A task cannot carry attached files. Enter the name of a session that should receive them.")));
       return;
     }
     const task = await post("/api/tasks", requestBody(), { query: { owner }, idempotencyKey: randomId(), signal });
@@ -123,20 +125,39 @@ export function playgroundView({ root, query, signal, me }) {
     fill(attachmentList, [...attachments.keys()].map((name) => button(name, remove(name), { icon: "close", kind: "small", title: "Remove this file" })));
   }
 
-  /** @param {File[]} files */
-  async function receive(files) {
-    const name = session.input.value;
-    if (name && language.value === "python") {
+  /**
+   * @param {string} name
+   * @param {[string, Blob][]} files
+   */
+  async function uploadTo(name, files) {
+    if (language.value === "python") {
       // The upload would create the session without the interpreter.
       const creation = post("/api/sessions", { name, template: "python" }, { query: { owner }, signal });
       await creation.catch((error) => hasCode(error, "session_exists") || Promise.reject(error));
     }
+    for (const [file, blob] of files) {
+      await upload({ name, owner }, file, blob);
+      attachments.delete(file);
+      showAttachments();
+    }
+    toast(`Uploaded ${plural(files.length, "file")} to ${name}, replacing any with the same name`);
+  }
+
+  /** A session keeps its files, so sending them with every run would overwrite what the earlier runs wrote. */
+  async function moveAttachments() {
+    if (session.input.value && attachments.size) await uploadTo(session.input.value, [...attachments].map(([file, { blob }]) => [file, blob]));
+  }
+
+  /** @param {File[]} files */
+  async function receive(files) {
+    if (session.input.value) return uploadTo(session.input.value, files.map((file) => [file.name, file]));
     for (const file of files) {
-      if (name) await upload({ name, owner }, file.name, file);
-      else attachments.set(file.name, { base64: await toBase64(file) });
+      // A `File` cannot be read again after it has changed on disk.
+      const blob = new Blob([await file.arrayBuffer()]);
+      attachments.set(file.name, { blob, base64: await toBase64(blob) });
     }
     showAttachments();
-    toast(name ? `Uploaded ${plural(files.length, "file")} to ${name}` : `Attached ${plural(files.length, "file")} to the next runs`);
+    toast(`Attached ${plural(files.length, "file")} to the next runs`);
   }
 
   /** @param {import("./examples.js").Example} example */

@@ -27,8 +27,8 @@ function openDeleteDialog({ name, owner, latest }) {
     content: h("p", "", "Its name becomes available again. Its forks are not affected."),
     confirm: "Delete",
     kind: "danger",
-    async action() {
-      await request(path`/api/sessions/${name}`, { method: "DELETE", query: { owner, session_id: latest.session_id } });
+    async action(signal) {
+      await request(path`/api/sessions/${name}`, { method: "DELETE", query: { owner, session_id: latest.session_id }, signal });
       location.hash = address("sessions");
     },
   });

@@ -26,10 +26,10 @@ function openCreateDialog(owner, me) {
     title: "New session",
     content: [field("Name", name, "Leave it empty for a generated name."), me.python && field("Language", language)],
     confirm: "Create",
-    async action() {
+    async action(signal) {
       const template = language.value === "python" ? "python" : undefined;
       /** @type {Session} */
-      const session = await post("/api/sessions", { name: name.value || undefined, template }, { query: { owner } });
+      const session = await post("/api/sessions", { name: name.value || undefined, template }, { query: { owner }, signal });
       if (template) saveDraft(languageKey(sessionDraftKey(session.session_id)), "python");
       location.hash = address("sessions", session.name, { owner });
     },

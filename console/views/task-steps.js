@@ -5,7 +5,7 @@ import { emptyState, facts, field, loading, section, showErrorIn } from "../comp
 import { callTable, outputBlock } from "../components/outcome.js";
 import { foldWaits, markSelected, timelineList, timelineRow } from "../components/timeline.js";
 import { address, ownerOf, path, updateAddress } from "../lib/address.js";
-import { coalesced, post, randomId, request } from "../lib/api.js";
+import { coalesced, post, request } from "../lib/api.js";
 import { fill, h, liveList, liveRegion, reveal } from "../lib/dom.js";
 import { formatDateTime, shortId } from "../lib/format.js";
 
@@ -25,8 +25,8 @@ export function stepActions(task, step, me) {
       title: `Continue from step ${step}?`,
       content: h("p", "", "A new task continues from this checkpoint, and this task is not affected. The calls that were open at the step, and all later ones, are sent again."),
       confirm: "Continue as a new task",
-      async action() {
-        const created = await post(path`/api/tasks/${id}/steps/${step}/resume`, undefined, { query: { owner }, idempotencyKey: randomId() });
+      async action(signal, idempotencyKey) {
+        const created = await post(path`/api/tasks/${id}/steps/${step}/resume`, undefined, { query: { owner }, idempotencyKey, signal });
         location.hash = address("tasks", created.task_id);
       },
     });
@@ -36,8 +36,8 @@ export function stepActions(task, step, me) {
       title: `Open step ${step} in a session`,
       content: field("Name of the new session", name, "The program is paused in the session, where you can read and change its variables."),
       confirm: "Create session",
-      async action() {
-        await post("/api/sessions", { name: name.value, from: { task: id, step } }, { query: { owner } });
+      async action(signal) {
+        await post("/api/sessions", { name: name.value, from: { task: id, step } }, { query: { owner }, signal });
         location.hash = address("sessions", name.value, { owner });
       },
     });

@@ -3,7 +3,7 @@
 import { button, copyText, openDialog } from "../components/actions.js";
 import { badge, facts, metaItems, notice, pageHeader, section, tabs, timeAgo } from "../components/basics.js";
 import { address, ownerOf, path } from "../lib/address.js";
-import { post, randomId, request } from "../lib/api.js";
+import { post, request } from "../lib/api.js";
 import { fill, h, liveRegion } from "../lib/dom.js";
 import { formatDateTime, formatDuration, shortId } from "../lib/format.js";
 import { follow } from "../lib/stream.js";
@@ -32,14 +32,13 @@ async function sideEffectWarning({ task_id }) {
 
 /** @param {Task} task */
 async function confirmRerun(task) {
-  const idempotencyKey = randomId();
   openDialog({
     title: "Run this task again?",
     content: [h("p", "", "A new task runs the same code with the same input, from the first line."), task.called_out && (await sideEffectWarning(task))],
     confirm: task.called_out ? "Run again anyway" : "Run again",
     kind: task.called_out ? "danger" : "primary",
-    async action() {
-      const created = await post(path`/api/tasks/${task.task_id}/rerun`, undefined, { query: { force: task.called_out }, idempotencyKey });
+    async action(signal, idempotencyKey) {
+      const created = await post(path`/api/tasks/${task.task_id}/rerun`, undefined, { query: { force: task.called_out }, idempotencyKey, signal });
       location.hash = address("tasks", created.task_id);
     },
   });
@@ -54,14 +53,14 @@ function taskActions(task, me) {
   const noun = task.cron ? "schedule" : "task";
   const consequence = task.cron
     ? "The schedule creates no more tasks, and cannot be resumed. The tasks that it has created are not affected."
-    : "Whatever the program is waiting for is rejected with an AbortError, so that it can clean up.";
+    : "Whatever the program is waiting for is rejected with an AbortError. From then on, only its clean-up code can have side effects.";
   const cancel = () =>
     openDialog({
       title: `Cancel this ${noun}?`,
       content: h("p", "", consequence),
       confirm: `Cancel the ${noun}`,
       kind: "danger",
-      action: () => post(path`/api/tasks/${task.task_id}/cancel`, undefined, { query: { owner: ownerOf(task, me) } }),
+      action: (signal) => post(path`/api/tasks/${task.task_id}/cancel`, undefined, { query: { owner: ownerOf(task, me) }, signal }),
     });
   return [task.cron && scheduleActions(task.task_id, Boolean(task.paused)), button(`Cancel ${noun}`, cancel, { icon: "stop" })];
 }

@@ -25,8 +25,8 @@ function openCreateDialog(reload) {
     title: "New template",
     content: [field("Name", name), field("Description", description, "MCP clients show this line to the model."), field("Setup code", code, "It runs once. Its variables and files become the template.")],
     confirm: "Create",
-    async action() {
-      await request(path`/api/templates/${name.value}`, { method: "PUT", json: { code: code.value, description: description.value, if_version: 0 } });
+    async action(signal) {
+      await request(path`/api/templates/${name.value}`, { method: "PUT", json: { code: code.value, description: description.value, if_version: 0 }, signal });
       await reload();
     },
   });
@@ -51,7 +51,7 @@ function templateActions(template, me, reload) {
       content: h("p", "", "Sessions that started from it keep working. Requests that name it will fail."),
       confirm: "Delete",
       kind: "danger",
-      action: () => request(base, { method: "DELETE", query }).then(reload),
+      action: (signal) => request(base, { method: "DELETE", query, signal }).then(reload),
     });
   const start = () => {
     const name = h("input", { type: "text", required: true, spellcheck: "false" });
@@ -61,8 +61,8 @@ function templateActions(template, me, reload) {
       title: `Start a session from ${template.name}`,
       content: field("Name of the new session", name),
       confirm: "Start",
-      async action() {
-        await post("/api/sessions", { name: name.value, template: template.name }, { query: scope });
+      async action(signal) {
+        await post("/api/sessions", { name: name.value, template: template.name }, { query: scope, signal });
         location.hash = address("sessions", name.value, scope);
       },
     });

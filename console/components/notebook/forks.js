@@ -53,8 +53,8 @@ export function openForkDialog({ name, owner }, run) {
     title: run !== undefined ? `Fork from run ${run}` : "Fork this session",
     content: field("Name of the new session", input, "The fork gets the variables and files of that moment. This session does not change."),
     confirm: "Fork",
-    async action() {
-      const fork = await post("/api/sessions", { name: input.value, from: name, commit: run }, { query: { owner } });
+    async action(signal) {
+      const fork = await post("/api/sessions", { name: input.value, from: name, commit: run }, { query: { owner }, signal });
       for (const warning of fork.warnings ?? []) toast(warning);
       location.hash = address("sessions", input.value, { owner });
     },
@@ -73,8 +73,8 @@ export function openResetDialog({ name, owner }, run, head) {
     content: h("p", "", "Variables and files return to their state after this run, and later runs leave the history. ", h("code", "", "mcp-v8 session reflog"), " lists the states that you can still return to."),
     confirm: "Reset",
     kind: "danger",
-    async action() {
-      await post(path`/api/sessions/${name}/reset`, { commit: run, if_heap: head }, { query: { owner } });
+    async action(signal) {
+      await post(path`/api/sessions/${name}/reset`, { commit: run, if_heap: head }, { query: { owner }, signal });
       toast(`Reset to run ${run}`);
     },
   });

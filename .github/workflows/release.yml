@@ -25,8 +25,6 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-          # The released libraries and their tests come from the history.
-          fetch-depth: 0
       - uses: ./.github/actions/rust
       - uses: ./.github/actions/suite-tools
       - run: packaging/release "${VERSION#v}" "mcp-v8:$ARCHITECTURE"

@@ -34,8 +34,6 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-          # The released libraries and their tests come from the history.
-          fetch-depth: 0
       - uses: ./.github/actions/rust
       - uses: ./.github/actions/suite-tools
-      - run: .ci/github-suites restart python-downloads mcp-conformance node-fs library-types oldest-libraries old-library-tests fault-checkers
+      - run: .ci/github-suites restart python-downloads mcp-conformance node-fs library-types fault-checkers

@@ -1,4 +1,4 @@
-"""The framework-neutral code tool. The suite `old-node` also runs these tests against the released 0.4.0."""
+"""The framework-neutral code tool."""
 
 import base64
 from concurrent.futures import ThreadPoolExecutor

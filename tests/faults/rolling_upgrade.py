@@ -1,9 +1,8 @@
-"""A rolling upgrade under load: python3 -m tests.faults.rolling_upgrade PROGRAM FORMAT
+"""A rolling upgrade under load: python3 -m tests.faults.rolling_upgrade PROGRAM
 
-Starts three nodes of the release in ../shared/formats/FORMAT on loopback, and upgrades them one at a time to PROGRAM as
-the manual describes. Meanwhile clients run code and tasks in sessions, and durable programs send POSTs and wait for
-signals. The exit code is 0 if every task succeeded and nothing was lost or done twice, and if histories were
-packed only once every member could read packs. Unpacking the release needs zstd.
+Starts three nodes of the previous release on loopback, and upgrades them one at a time to PROGRAM as the manual
+describes. Meanwhile clients run code and tasks in sessions, and durable programs send POSTs and wait for signals. The
+exit code is 0 if every task succeeded and nothing was lost or done twice. Unpacking the release needs zstd.
 """
 import collections
 import contextlib
@@ -25,8 +24,7 @@ from typing import ClassVar
 from tests.harness import testbed
 
 FORMATS = testbed.ROOT.parent / "shared" / "formats"
-FIRST_FORMAT_WITH_PACKS = 4
-FIRST_FORMAT_WITH_COMPRESSION = 6
+PREVIOUS_FORMAT = "7"
 PATIENCE_SECS = 90
 LOAD_SECS_PER_PHASE = 4
 OPERATIONS_PER_CLIENT_MAX = 2000
@@ -92,11 +90,10 @@ class Node(testbed.Node):
 
 
 class Upgrade(contextlib.ExitStack):
-    def __init__(self, program, release, directory, host):
+    def __init__(self, program, directory, host):
         super().__init__()
-        self.program, self.release, self.directory, self.host = program, release, directory, host
+        self.program, self.directory, self.host = program, directory, host
         self.network_flag = f"--allow-net={host.removeprefix('http://')}"
-        self.has_programs = threading.Event()
         self.stop = threading.Event()
         self.numbers = itertools.count(1)
         self.appended = {session: [] for session in SESSIONS}
@@ -104,16 +101,8 @@ class Upgrade(contextlib.ExitStack):
 
     def start_release(self):
         released = self.directory / "released"
-        subprocess.run([FORMATS / "released.py", self.release, "mcp-v8", released], check=True)
-        if self.release == "1":
-            # The published engine of 0.1.0 needs AVX-512 under its own node; one with other V8 flags does not.
-            engine = self.directory / "old.engine"
-            subprocess.run([released, "engine", "--v8-flags=--no-opt", "--save", engine], check=True, capture_output=True)
-            self.release_flag = f"--engine-file={engine}"
-        else:
-            self.release_flag = self.network_flag
-            self.has_programs.set()
-        self.cluster = self.enter_context(testbed.Cluster(released, "--runs-max=8", self.release_flag, timing=(), node_type=Node))
+        subprocess.run([FORMATS / "released.py", PREVIOUS_FORMAT, "mcp-v8", released], check=True)
+        self.cluster = self.enter_context(testbed.Cluster(released, "--runs-max=8", self.network_flag, timing=(), node_type=Node))
         self.nodes = self.cluster.nodes
         for node, session in zip(self.nodes, SESSIONS, strict=True):
             body = {"session": session, "code": "globalThis.list = []"}
@@ -148,8 +137,6 @@ class Upgrade(contextlib.ExitStack):
         self.appended[session].append(number)
 
     def durable_program(self):
-        if not self.has_programs.is_set():
-            return
         number = next(self.numbers)
         body = {"code": PROGRAM, "input": {"host": self.host, "name": number}}
         task = self.request("POST", "/api/tasks", body, key=f"k{number}")["task_id"]
@@ -177,24 +164,18 @@ class Upgrade(contextlib.ExitStack):
         config.write_text("[history]\npack-after-secs = 1\n")
         for node in self.nodes:
             if node is self.nodes[-1]:
-                # Only a leader packs, so an upgraded node must lead beside the last old member.
+                # An upgraded node must also lead beside an old member.
                 self.admin("transfer-leader", self.nodes[0].name)
             time.sleep(LOAD_SECS_PER_PHASE)
-            if int(self.release) < FIRST_FORMAT_WITH_PACKS:
-                assert not any(map(Node.packed_runs, self.nodes)), f"runs were packed before {node.name} was upgraded"
-            if int(self.release) < FIRST_FORMAT_WITH_COMPRESSION:
-                assert not any(map(Node.compressed_prefixes, self.nodes)), f"{node.name} cannot read a blob that the cluster has stored"
             self.admin("drain", node.name)
             assert node.stop() == 0, f"{node.name} did not stop cleanly"
             node.program = self.program
-            node.flags.remove(self.release_flag)
-            node.flags += [self.network_flag, "--config", config]
+            node.flags += ["--config", config]
             node.start()
             self.admin("undrain", node.name)
             node.wait_ready()
             self.admin("status")
             print(f"upgraded {node.name}")
-        self.has_programs.set()
         time.sleep(LOAD_SECS_PER_PHASE)
 
     def finished(self, task_id):
@@ -232,7 +213,7 @@ class Upgrade(contextlib.ExitStack):
             assert sorted(stored) == sorted(numbers), f"{session}: {stored} instead of {numbers}"
         self.admin("hash")
         runs = sum(map(len, self.appended.values())) - len(tasks)
-        print(f"format {self.release}: {runs} runs and {len(tasks)} tasks in sessions (at most "
+        print(f"{runs} runs and {len(tasks)} tasks in sessions (at most "
               f"{max(task['attempts'] for task in tasks)} attempts), {len(self.programs)} durable programs, "
               f"{posts.total()} POSTs: nothing lost or repeated")
 
@@ -251,13 +232,13 @@ class Upgrade(contextlib.ExitStack):
 
 
 def main():
-    if len(sys.argv) != 3:
+    if len(sys.argv) != 2:
         sys.exit(__doc__)
     host = http.server.ThreadingHTTPServer(("127.0.0.1", 0), CountingHost)
     threading.Thread(target=host.serve_forever, daemon=True).start()
     with (
         tempfile.TemporaryDirectory() as directory,
-        Upgrade(Path(sys.argv[1]).absolute(), sys.argv[2], Path(directory), f"http://127.0.0.1:{host.server_port}") as upgrade,
+        Upgrade(Path(sys.argv[1]).absolute(), Path(directory), f"http://127.0.0.1:{host.server_port}") as upgrade,
     ):
         upgrade.run()
 

@@ -133,7 +133,7 @@ class FullTier(TierTest):
 
         self.assertEqual(listed("--full") | listed("--full", "long"), set(SUITES))
         self.assertEqual(listed("--full") & listed("--full", "long"), set())
-        self.assertLess({"rust", "guarantees", "formats", "oldest-libraries", "manual"}, listed())
+        self.assertLess({"rust", "guarantees", "formats", "libraries", "manual"}, listed())
         self.assertEqual(listed("--full", "first", "console") - listed(), {"console"})
         with self.assertRaises(subprocess.CalledProcessError):
             listed("--full", "absent")

@@ -55,7 +55,8 @@ pub struct CallLog {
 pub struct CallLogEntry {
     begun: Instant,
     pub(super) repeats: Arc<RunRepeats>,
-    has_side_effect: AtomicBool,
+    /// Set by whichever comes first: the sending of a side effect, or the withdrawal of the call.
+    has_side_effect: OnceLock<bool>,
     is_hidden_while_idle: AtomicBool,
     called_out: Arc<AtomicBool>,
     rule: OnceLock<Arc<str>>,
@@ -73,7 +74,7 @@ impl CallLog {
         let step = Arc::new(CallLogEntry {
             begun: Instant::now(),
             repeats: Arc::clone(&self.repeats),
-            has_side_effect: AtomicBool::new(false),
+            has_side_effect: OnceLock::new(),
             is_hidden_while_idle: AtomicBool::new(false),
             called_out: Arc::clone(&self.called_out),
             rule: OnceLock::new(),
@@ -90,6 +91,12 @@ impl CallLog {
             steps.push(Arc::clone(&step));
         }
         step
+    }
+
+    /// Keeps the calls of this log from having side effects. Returns false if none has begun, or one may have had any.
+    pub fn withdraw(&self) -> bool {
+        let steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
+        !steps.is_empty() && steps.iter().all(|step| step.withdraw())
     }
 
     /// The total number of calls.
@@ -139,15 +146,22 @@ impl CallLogEntry {
     }
 
     /// Records that a request that is unsafe to repeat is about to be sent. From here on it may have taken effect.
-    pub fn mark_side_effect(&self) {
-        self.called_out.store(true, Ordering::Release);
-        self.has_side_effect.store(true, Ordering::Release);
+    /// Returns false if the call has been withdrawn.
+    pub fn mark_side_effect(&self) -> bool {
+        let is_sent = *self.has_side_effect.get_or_init(|| true);
+        self.called_out.fetch_or(is_sent, Ordering::AcqRel);
+        is_sent
+    }
+
+    /// Keeps the call from having a side effect. Returns false if it may already have had one.
+    pub(super) fn withdraw(&self) -> bool {
+        !*self.has_side_effect.get_or_init(|| false)
     }
 
     /// Records a failure, and makes its message say so if the call may have taken effect.
     pub(super) fn report_failure(&self, failure: &mut Failure) {
         self.failed(failure.code);
-        if self.has_side_effect.load(Ordering::Acquire)
+        if self.has_side_effect.get() == Some(&true)
             && FailureCode::LOST_RESPONSE.contains(&failure.code)
         {
             failure

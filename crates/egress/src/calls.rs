@@ -13,12 +13,13 @@ use super::call_guard::CallGuard;
 use super::exchange::{ByteMeter, CallInput, CallOutput, Exchange};
 use super::host_call::StartedCall;
 use super::queue::CallQueue;
+use super::repeats::Clearance;
 use super::{CallContext, CallLog, CallLogEntry, Egress, FailureCode};
 
 /// Maximum size of a call's request, excluding the body.
 pub const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// Maximum size of a body that is sent inline with the call. Larger bodies are streamed in chunks.
-const BODY_BYTES_MAX: usize = 1 << 20;
+pub(super) const BODY_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of outstanding chunk requests from the script, per call.
 const CHUNK_REQUESTS_MAX: usize = 16;
 
@@ -44,6 +45,7 @@ struct OpenCall {
     wants: mpsc::Sender<()>,
     task: AbortHandle,
     request_bytes: usize,
+    entry: Arc<CallLogEntry>,
 }
 
 /// Ends a call's record when the call is dropped, even if it never left the queue.
@@ -83,11 +85,9 @@ impl RunCalls {
         if call.request.len() > REQUEST_BYTES_MAX || body_bytes > BODY_BYTES_MAX {
             return Err(ProtocolViolation("sends more than it may at once"));
         }
-        self.call_context
-            .call_log
-            .repeats
-            .begin(&call, &self.call_context);
-        self.start(call);
+        let repeats = &self.call_context.call_log.repeats;
+        let clearance = repeats.begin(&call, &self.call_context);
+        self.start(call, clearance);
         Ok(())
     }
 
@@ -106,7 +106,7 @@ impl RunCalls {
     }
 
     /// Starts a call that has already been validated.
-    pub(super) fn start(&mut self, call: Call) {
+    pub(super) fn start(&mut self, call: Call, clearance: Clearance) {
         // Remove finished calls, which have dropped their receivers.
         self.open.retain(|_, open| !open.wants.is_closed());
         while self.tasks.try_join_next().is_some() {}
@@ -144,6 +144,15 @@ impl RunCalls {
             step.ended();
             return to_run.fail(subject.required());
         }
+        let (key, needs_body) = match clearance {
+            Clearance::Send(key) => (key, false),
+            Clearance::NeedsBody => (None, true),
+            Clearance::Refuse(failure) => {
+                operation.record_target(&call.request, &step);
+                step.ended();
+                return to_run.fail(failure);
+            }
+        };
         if let Err(failure) = may_call.and_then(admit) {
             step.ended();
             to_run.fail(failure);
@@ -156,7 +165,7 @@ impl RunCalls {
             }
             false => (None, None),
         };
-        let exchange = Exchange {
+        let mut exchange = Exchange {
             from_code: CallInput::new(
                 call.id,
                 call.body,
@@ -173,7 +182,7 @@ impl RunCalls {
             operation.record_target(&call.request, &step);
         }
         let queued = self.queue.join();
-        let record = EndOnDrop(step);
+        let record = EndOnDrop(Arc::clone(&step));
         let work = async move {
             let record = record;
             let mut slot = queued.await;
@@ -182,7 +191,6 @@ impl RunCalls {
                 Err(failure) => return exchange.to_run.fail(failure),
             };
             let guard = CallGuard::start(Arc::clone(&record.0), egress.metrics().clone(), permit);
-            call_context.call_log.repeats.mark_sent(call.id);
             let answered = exchange.to_run.answered();
             // A streamed upload or a WebSocket depends on the script from the start. Any other call does once it is
             // answered.
@@ -192,13 +200,27 @@ impl RunCalls {
                 }
             };
             let operation = call_context.operations.get(call.operation);
-            let answering = operation.start(StartedCall {
-                egress: &egress,
-                context: &call_context,
-                request: &call.request,
-                exchange,
-                entry: &guard.step,
-            });
+            let answering = async {
+                let repeats = &call_context.call_log.repeats;
+                let mut key = key;
+                if needs_body {
+                    operation.record_target(&call.request, &guard.step);
+                    match repeats.clear_upload(call.id, &mut exchange.from_code).await {
+                        Ok(upload_key) => key = upload_key,
+                        Err(failure) => return exchange.to_run.fail(failure),
+                    }
+                }
+                let with_key = key.as_ref().map(|key| key.add_to(&call.request));
+                repeats.mark_sent(call.id, key);
+                let started = operation.start(StartedCall {
+                    egress: &egress,
+                    context: &call_context,
+                    request: with_key.as_deref().unwrap_or(&call.request),
+                    exchange,
+                    entry: &guard.step,
+                });
+                started.await;
+            };
             tokio::select! {
                 // Without a trace collector the call's span is disabled, and its log lines use the run's span.
                 () = answering.instrument(guard.span.clone()) => {}
@@ -211,6 +233,7 @@ impl RunCalls {
             wants,
             task,
             request_bytes,
+            entry: step,
         };
         self.open.insert(call.id, open);
     }
@@ -246,8 +269,10 @@ impl CallHandler for RunCalls {
                 }
             }
             CallMessage::Close(close) => {
-                self.call_context.call_log.repeats.close(&close);
-                if let Some(open) = self.open.remove(&close.id) {
+                let open = self.open.remove(&close.id);
+                let entry = open.as_ref().map(|open| &*open.entry);
+                self.call_context.call_log.repeats.close(&close, entry);
+                if let Some(open) = open {
                     open.task.abort();
                 }
                 Ok(())

@@ -83,6 +83,8 @@ pub struct CallInput {
     whole: Option<Bytes>,
     /// A longer body is requested one chunk at a time.
     pieces: Option<mpsc::Receiver<BodyChunk>>,
+    /// The chunks that were read ahead, as one.
+    ahead: Option<BodyChunk>,
     to_code: WorkerSender,
     sent: Arc<ByteMeter>,
     step: Arc<CallLogEntry>,
@@ -102,6 +104,7 @@ impl CallInput {
             id,
             whole: whole.map(Bytes::from),
             pieces,
+            ahead: None,
             to_code,
             sent,
             step,
@@ -132,6 +135,23 @@ impl CallInput {
     /// # Errors
     /// The run has exceeded its limit on bytes sent.
     pub async fn next(&mut self) -> Option<Result<BodyChunk, Failure>> {
+        match self.ahead.take() {
+            Some(chunk) => Some(Ok(chunk)),
+            None => self.request_chunk().await,
+        }
+    }
+
+    /// Requests one more chunk, and keeps it for [`Self::next`].
+    pub(super) async fn read_ahead(&mut self) -> Result<(), Failure> {
+        let aborted = || Failure::new(FailureCode::InvalidRequest, "the code aborted the call");
+        let chunk = self.request_chunk().await.ok_or_else(aborted)??;
+        let ahead = self.ahead.get_or_insert_default();
+        ahead.bytes.extend(chunk.bytes);
+        (ahead.id, ahead.end) = (chunk.id, chunk.end);
+        Ok(())
+    }
+
+    async fn request_chunk(&mut self) -> Option<Result<BodyChunk, Failure>> {
         let chunks = self.pieces.as_mut()?;
         let want = to_worker::Frame::Want(ChunkRequest { id: self.id });
         self.to_code.send(want).ok()?;

@@ -36,7 +36,7 @@ pub enum FailureCode {
     InvalidRequest,
     /// A call that is unsafe to repeat could not be recorded in the cluster, so it was not sent.
     ClusterUnavailable,
-    /// A task sent the request and the response was lost. The request is not sent again.
+    /// The request, or an identical earlier one, was sent and its response was lost. It is not sent again.
     OutcomeUnknown,
     /// The run is a replay, and the original run made no such call.
     NotRecorded,
@@ -124,6 +124,9 @@ pub struct Failure {
     /// The details that a tool's server gave, as JSON.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data: Option<Box<str>>,
+    /// Whether the call may have taken effect, although its `code` does not imply that.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_outcome_unknown: bool,
 }
 
 impl Failure {
@@ -134,6 +137,7 @@ impl Failure {
             message: message.into(),
             host: None,
             data: None,
+            is_outcome_unknown: false,
         }
     }
 

@@ -10,7 +10,7 @@
 //! * `single`: individually controlled calls, for a task that commits a checkpoint before it calls.
 //! * `journal`: the journal of a run's replies, which is stored with the run and used to replay it.
 //! * `call_log`: the call log in a run's result; `metrics`: metrics; `call_guard`: the guard that reports a finished call.
-//! * `repeats`: recognizes the repeat of a request whose response was lost.
+//! * `repeats`: recognizes the repeat of a request whose response was lost, and decides whether it is sent.
 //! * `lease`: holds back a task's requests while another node may have the task.
 //! * `failure`: the errors that scripts see.
 //! * [`policy`]: the network rules, and the classification of non-public addresses.
@@ -50,7 +50,7 @@ pub use host_call::{
 pub use journal::{CallJournal, CorruptJournal, StoredJournal};
 pub use lease::{LeasedStream, TaskLease};
 pub use metrics::EgressMetrics;
-pub use repeats::{CallIdempotencyKey, LostRequest, RepeatTracker, RunRepeats};
+pub use repeats::{CallIdempotencyKey, LostRequest, Objection, RepeatTracker, RunRepeats};
 pub use single::{CallFactory, SingleCall};
 
 /// Work that must complete before a run sends a call that is unsafe to repeat. It receives each such call.
@@ -99,13 +99,16 @@ impl CallContext {
     /// side effect. An operation that awaits anything else before it writes must await the lease again.
     ///
     /// # Errors
-    /// `before_calls` failed, so the call must not be sent.
+    /// `before_calls` failed or the code has aborted the call, so it must not be sent.
     pub async fn before_side_effect(&self, step: &CallLogEntry) -> Result<(), Failure> {
         if let Some(before) = &self.before_calls {
             before(step.record()).await?;
         }
         self.lease.held().await;
-        step.mark_side_effect();
-        Ok(())
+        if step.mark_side_effect() {
+            return Ok(());
+        }
+        let message = "nothing was sent: the code aborted the call";
+        Err(Failure::new(FailureCode::InvalidRequest, message))
     }
 }

@@ -11,6 +11,7 @@ use worker_protocol::{Answer, BodyChunk, Call, ChunkRequest};
 use super::calls::RunCalls;
 use super::net::OutgoingRequest;
 use super::policy::Policy;
+use super::repeats::Clearance;
 use super::secrets::Secrets;
 use super::{
     ApprovalSubject, CallContext, CallLog, CallShape, Effect, Egress, HostCall, Operations,
@@ -104,7 +105,8 @@ impl SingleCall {
         wants: impl Fn(Frame),
     ) -> Answer {
         let (id, shape) = (self.call.id, CallShape::of(self.call.operation));
-        self.calls.start(std::mem::take(&mut self.call));
+        // The program has applied the rules for repeats.
+        self.calls.start(std::mem::take(&mut self.call), Clearance::Send(None));
         let mut answer = loop {
             match self.next(from_code).await {
                 Frame::Answer(answer) => break answer,

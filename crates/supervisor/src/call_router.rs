@@ -81,6 +81,7 @@ impl<'a> CallRouter<'a> {
                 };
             }
             from_worker::Frame::Waits(_) => {
+                self.host.note_idle();
                 if !self.rests.swap(true, Ordering::AcqRel) {
                     self.host.release_slot(self.memory.dirty_bytes(self.pid));
                 }

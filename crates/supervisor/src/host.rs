@@ -63,6 +63,9 @@ pub trait RunHost: Sync {
     /// Reports that the code has resumed without receiving a reply.
     fn resume_without_slot(&self) {}
 
+    /// The worker has reported that its code waits for a frame or a timer.
+    fn note_idle(&self) {}
+
     /// Called before a reply is sent to waiting code. Resolves once the run has a run slot again.
     fn reacquire_slot(&self) -> BoxFuture<'_, ()> {
         std::future::ready(()).boxed()

@@ -255,7 +255,7 @@ impl Tasks {
                 .ok();
             if let Some(step) = taken.as_ref().and_then(|it| it.reply.step.as_ref()) {
                 task.progress.warnings = step.discarded_signals.warnings();
-                task.progress.warnings.extend(step.repeats.warnings(true));
+                task.progress.warnings.extend(step.repeats.warnings());
                 task.progress
                     .warnings
                     .extend(session_warning.map(str::to_owned));

@@ -98,7 +98,7 @@ impl Tasks {
             && let Ok(committed) = load_step(sessions, last_step).await
             && let Some(step) = committed.reply.step
         {
-            task.progress.warnings.extend(step.repeats.warnings(true));
+            task.progress.warnings.extend(step.repeats.warnings());
         }
     }
 

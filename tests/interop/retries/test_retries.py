@@ -9,7 +9,7 @@ import unittest
 import urllib.request
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from tests.harness.npm_fixtures import npm_fixture
@@ -35,7 +35,8 @@ class Policy:
     is_task: bool = True
     sends_repeat: bool = True
     adds_key: bool = False
-    warns: bool = False
+    # Whether a library's own idempotency key allows the repeat.
+    trusts_own_key: bool = False
     # For each decision by a person, the number of requests that the host has received before it.
     decisions: tuple[int, ...] = ()
 
@@ -46,8 +47,9 @@ POLICIES = {
     "ask": Policy('unknown = "ask"', decisions=(1,)),
     "again": Policy('unknown = "again"'),
     "approve": Policy("approve = true", decisions=(0, 1)),
-    "no rule": Policy(warns=True),
-    "plain run": Policy(is_task=False, warns=True),
+    "no rule": Policy(trusts_own_key=True, decisions=(1,)),
+    "plain run": Policy(is_task=False, sends_repeat=False, trusts_own_key=True),
+    "run with idempotency": Policy(IDEMPOTENCY, is_task=False, adds_key=True),
 }
 
 
@@ -105,6 +107,8 @@ class Retries(unittest.TestCase):
 
     def check_policy(self, client: Client, fault: Fault, policy: Policy, *, retries: bool) -> None:
         host = self.hosts[policy]
+        if policy.trusts_own_key and client.has_own_key:
+            policy = replace(policy, sends_repeat=True, decisions=())
         operation = host.add_operation(fault)
         request = {"code": f"{client.program(host.server_port, operation)} outcome", "timeout_ms": 120_000}
         report, decisions = self.run_task(request, operation) if policy.is_task else (self.call("/api/exec", request), ())
@@ -125,8 +129,6 @@ class Retries(unittest.TestCase):
         if not is_repeated:
             self.assertRegex("\n".join(warnings), r"^POST .* no complete response, and may have taken effect.*$", details)
             self.assertIn("may have taken effect", outcome["error"])
-        elif policy.warns and not client.has_own_key:
-            self.assertRegex("\n".join(warnings), r"^POST .* may have taken effect twice.*`idempotency`.*$", details)
         else:
             self.assertEqual(warnings, [], details)
 

@@ -1,4 +1,4 @@
-//! Code that retries after a lost response never pays twice without a rule or a warning.
+//! Code that retries after a lost response never pays twice, unless a rule, a key or a person allows it.
 
 use std::sync::{Arc, Mutex};
 
@@ -10,7 +10,7 @@ use crate::access::person::Person;
 use crate::cluster::fleet::Fleet;
 use crate::support::wait_until;
 
-/// The path and the idempotency key of each POST.
+/// The path and the idempotency key of each POST and PUT.
 type Payments = Arc<Mutex<Vec<(String, String)>>>;
 
 /// Loses the response to the first POST of each path, in the way that the path names.
@@ -34,7 +34,7 @@ async fn serve(stream: TcpStream, payments: Payments) -> std::io::Result<()> {
         && !chunks.ends_with("0\r\n\r\n")
         && stream.read_line(&mut chunks).await? > 0
     {}
-    let Some((path, _)) = header("POST ").split_once(' ') else {
+    let Some((path, _)) = header("POST ").split_once(' ').or(header("PUT ").split_once(' ')) else {
         return Ok(());
     };
     let is_first = {
@@ -45,6 +45,14 @@ async fn serve(stream: TcpStream, payments: Payments) -> std::io::Result<()> {
     let (status, length) = match path.split('/').nth(2).filter(|_| is_first) {
         Some("drop") => return Ok(()),
         Some("stall") => return stream.read_u8().await.map(drop),
+        Some("slow") => {
+            wait_until("the release", async || {
+                let payments = payments.lock().expect("not poisoned");
+                payments.iter().any(|payment| payment.0 == format!("{path}/release"))
+            })
+            .await;
+            (200, 4)
+        }
         Some("cut") => (200, 100),
         Some("gateway") => (504, 4),
         Some("redirect") => (303, 4),
@@ -78,6 +86,7 @@ impl Shop {
         let rules = [
             ("keyed", "idempotency = { for = '1h' }"),
             ("again", "unknown = 'again'"),
+            ("safe", "safe = true"),
             ("reject", "unknown = 'reject'"),
             ("ask", "unknown = 'ask'"),
             ("approve", "approve = true\nidempotency = { for = '1h' }"),
@@ -138,9 +147,12 @@ impl Shop {
         self.wait_for(task, r#""succeeded""#).await["report"].take()
     }
 
-    async fn run_task(&self, path: &str, options: &str) -> Value {
-        self.report(&self.create(self.code(path, options, "")).await)
-            .await
+    /// The report of a task, or the reply of a run.
+    async fn execute(&self, kind: &str, body: Value) -> Value {
+        match kind {
+            "task" => self.report(&self.create(body).await).await,
+            _ => self.client.succeeds("POST /api/exec", body).await,
+        }
     }
 
     fn keys(&self, path: &str) -> Vec<String> {
@@ -166,70 +178,147 @@ fn warns(reply: &Value, text: &str) -> bool {
     reply["warnings"].to_string().contains(text)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_repeat_follows_its_rule_or_warns() {
-    let shop = Shop::start().await;
-    for loss in ["drop", "cut", "stall", "gateway", "redirect"] {
-        let path = format!("/keyed/{loss}");
-        let report = shop
-            .run_task(&path, "headers: { 'x-retry-count': attempt }")
-            .await;
-        shop.assert_one_key(&path);
-        assert!(
-            report["result"][1] == "paid" && !warns(&report, "POST"),
-            "{report}"
-        );
-        let explains = report["result"][0]
-            .to_string()
-            .contains("may have taken effect");
-        assert!(
-            explains || matches!(loss, "gateway" | "redirect"),
-            "{report}"
-        );
-    }
-    shop.run_task("/keyed/answered", "").await;
-    assert_ne!(
-        shop.keys("/keyed/answered")[0],
-        shop.keys("/keyed/answered")[1],
-        "both payments were intended"
-    );
+const LOSSES: [&str; 5] = ["drop", "cut", "stall", "gateway", "redirect"];
+const OWN_KEY: &str = "headers: { 'Idempotency-Key': 'order-1' }";
+const NEW_KEY: &str = "headers: { 'Idempotency-Key': crypto.randomUUID() }";
+const STREAM: &str = "body: new Blob(['5']).stream(), duplex: 'half'";
+const LARGE: &str = "body: '5'.repeat(3 << 20)";
 
-    let report = shop.run_task("/reject/drop", "").await;
+#[track_caller]
+fn assert_refused(reply: &Value) {
+    let second = reply["result"][1].to_string();
     assert!(
-        report["result"][1].to_string().contains("nothing was sent")
-            && warns(&report, "may have taken effect"),
-        "{report}"
+        second.contains("nothing was sent") && second.contains("may have taken effect"),
+        "{reply}"
     );
-    assert_eq!(shop.keys("/reject/drop").len(), 1);
+}
 
-    let own_key = "headers: { 'Idempotency-Key': 'order-1' }";
-    let new_key = "headers: { 'Idempotency-Key': crypto.randomUUID() }";
-    let stream = "body: new Blob(['5']).stream(), duplex: 'half'";
-    for (path, options, task_warns, run_warns) in [
-        ("/plain/drop", "", true, true),
-        ("/plain/cut", "", true, true),
-        ("/plain/drop/stream", stream, true, true),
-        ("/plain/drop/own", own_key, false, false),
-        ("/plain/answered", "", false, false),
-        ("/keyed/drop/new", new_key, true, true),
-        ("/again/drop", "", false, true),
-    ] {
-        let report = shop.run_task(path, options).await;
-        let reply = shop
-            .client
-            .succeeds(
-                "POST /api/exec",
-                shop.code(&format!("{path}/run"), options, ""),
-            )
-            .await;
-        for (reply, expected) in [(report, task_warns), (reply, run_warns)] {
-            assert_eq!(reply["result"][1], "paid", "{path}: {reply}");
-            assert_eq!(
-                [warns(&reply, "twice"), warns(&reply, "`idempotency`")],
-                [expected; 2],
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_repeat_is_not_sent_by_default() {
+    let shop = Shop::start().await;
+    let losses = LOSSES.map(|loss| (format!("/plain/{loss}"), ""));
+    let others = [
+        ("/plain/drop/stream", STREAM),
+        ("/plain/drop/large", LARGE),
+        ("/plain/drop/new", NEW_KEY),
+        ("/keyed/drop/new", NEW_KEY),
+    ];
+    let others = others.map(|(path, options)| (path.to_owned(), options));
+    for (path, options) in losses.into_iter().chain(others) {
+        let run_path = format!("{path}/run");
+        let reply = shop.execute("run", shop.code(&run_path, options, "")).await;
+        assert_refused(&reply);
+        assert!(warns(&reply, "no complete response"), "{reply}");
+        assert_eq!(shop.keys(&run_path).len(), 1, "{path}");
+
+        if options != LARGE {
+            let task = shop.create(shop.code(&path, options, "")).await;
+            shop.wait_for(&task, "to send it again").await;
+            assert_eq!(shop.keys(&path).len(), 1, "{path}");
+            let answer = format!("POST {task}/signals/outcome");
+            shop.client.succeeds(&answer, json!("again")).await;
+            assert_eq!(shop.report(&task).await["result"][1], "paid");
+            assert_eq!(shop.keys(&path).len(), 2, "{path}");
+        }
+    }
+
+    // A later run is a new decision.
+    let mut body = shop.code("/plain/drop/later", "", "");
+    body["session"] = json!("s");
+    assert_refused(&shop.execute("run", body.clone()).await);
+    assert_eq!(shop.execute("run", body).await["result"][0], "paid");
+
+    // Another body is another request, also if it is streamed.
+    let other = "body: new Blob([`${attempt}`]).stream(), duplex: 'half'";
+    let body = shop.code("/plain/drop/other", other, "");
+    assert_eq!(shop.execute("run", body).await["result"][1], "paid");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_repeat_follows_its_rule_or_key() {
+    let shop = Shop::start().await;
+    for kind in ["run", "task"] {
+        let counted = "headers: { 'x-retry-count': attempt }";
+        let cases = LOSSES.map(|loss| (loss, counted));
+        for (loss, options) in cases.into_iter().chain([("drop/stream", STREAM)]) {
+            let path = format!("/keyed/{loss}/{kind}");
+            let reply = shop.execute(kind, shop.code(&path, options, "")).await;
+            shop.assert_one_key(&path);
+            assert!(
+                reply["result"][1] == "paid" && !warns(&reply, "POST"),
+                "{reply}"
+            );
+            let explains = reply["result"][0]
+                .to_string()
+                .contains("may have taken effect");
+            assert!(
+                explains || matches!(loss, "gateway" | "redirect"),
+                "{reply}"
+            );
+        }
+        let path = format!("/keyed/answered/{kind}");
+        shop.execute(kind, shop.code(&path, "", "")).await;
+        let keys = shop.keys(&path);
+        assert_ne!(keys[0], keys[1], "both payments were intended");
+
+        for (path, options) in [
+            ("/reject/drop", ""),
+            ("/reject/drop/own", OWN_KEY),
+            ("/reject/drop/put", "method: 'PUT'"),
+        ] {
+            let path = format!("{path}/{kind}");
+            let reply = shop.execute(kind, shop.code(&path, options, "")).await;
+            assert_refused(&reply);
+            assert!(warns(&reply, "may have taken effect"), "{reply}");
+            assert_eq!(shop.keys(&path).len(), 1, "{path}");
+        }
+
+        for (path, options) in [
+            ("/plain/drop/own", OWN_KEY),
+            ("/keyed/drop/own", OWN_KEY),
+            ("/plain/drop/put", "method: 'PUT'"),
+            ("/plain/answered", ""),
+            ("/again/drop", ""),
+            ("/safe/drop", ""),
+        ] {
+            let path = format!("{path}/{kind}");
+            let reply = shop.execute(kind, shop.code(&path, options, "")).await;
+            assert!(
+                reply["result"][1] == "paid" && !warns(&reply, "taken effect"),
                 "{path}: {reply}"
             );
         }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retry_after_a_lost_race_is_a_repeat() {
+    let shop = Shop::start().await;
+    for kind in ["run", "task"] {
+        let code = |path: &str, attempts: &str| {
+            let url = format!("http://{}{path}", shop.host);
+            json!({"code": format!(
+                "const pay = (end = '') => fetch('{url}' + end, {{ method: 'POST', body: '5' }})
+                   .then((response) => response.text(), (error) => error.cause.message);
+                 const timeout = () => new Promise((resolve) => setTimeout(resolve, 2000, 'late'));
+                 const outcomes = {attempts};
+                 await pay('/release');
+                 outcomes"
+            )})
+        };
+        let race = "[await Promise.race([pay(), timeout()]), await pay()]";
+        let path = format!("/plain/slow/{kind}");
+        assert_refused(&shop.execute(kind, code(&path, race)).await);
+        assert_eq!(shop.keys(&path).len(), 1);
+
+        let path = format!("/keyed/slow/{kind}");
+        shop.execute(kind, code(&path, race)).await;
+        shop.assert_one_key(&path);
+
+        let path = format!("/plain/slow/intended/{kind}");
+        let at_once = "[await Promise.race([pay(), pay()]), await timeout(), await pay()]";
+        let reply = shop.execute(kind, code(&path, at_once)).await;
+        assert_eq!(reply["result"], json!(["paid", "late", "paid"]), "{reply}");
     }
 }
 

@@ -8,7 +8,7 @@ mod fetch;
 mod other;
 mod provided;
 
-use common::config::Effects;
+use common::config::{Effects, OnUnknown};
 use futures::future::BoxFuture;
 use serde_json::Value;
 use worker_protocol::{Answer, Operation};
@@ -141,6 +141,14 @@ impl Effect {
             is_allowed: true,
             rule: Effects::default(),
         }
+    }
+
+    /// What happens if the call's outcome is unknown and no idempotency key protects a repeat.
+    pub fn on_unknown(&self) -> OnUnknown {
+        self.rule.unknown.unwrap_or(match self.is_idempotent {
+            true => OnUnknown::Again,
+            false => OnUnknown::Ask,
+        })
     }
 }
 

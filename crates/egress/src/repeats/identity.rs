@@ -31,7 +31,7 @@ const ATTEMPT_HEADERS: [&str; 11] = [
 ];
 
 /// Hashes of the parts of a request. Steps store them, so neither the names nor the hashed bytes may change.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RequestIdentity {
     /// Equal for a request and its repeats.
     pub request: String,

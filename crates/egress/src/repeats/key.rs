@@ -1,6 +1,7 @@
-//! The idempotency keys that the node adds to a task's requests.
+//! The idempotency keys that the node adds to requests.
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use crate::Effect;
 
@@ -27,5 +28,21 @@ impl CallIdempotencyKey {
             value: common::util::hex::encode(&random),
             until_ms: at_ms.saturating_add(rule.lasts.as_millis() as u64),
         })
+    }
+
+    /// Returns a `fetch` request with the key, unless the code has set that header itself.
+    pub fn add_to(&self, request: &str) -> String {
+        let is_key = |pair: &Value| {
+            let name = pair[0].as_str();
+            name.is_some_and(|name| name.eq_ignore_ascii_case(&self.header))
+        };
+        if let Ok(mut parsed) = serde_json::from_str::<Value>(request)
+            && let Some(headers) = parsed.get_mut("headers").and_then(Value::as_array_mut)
+            && !headers.iter().any(is_key)
+        {
+            headers.push(json!([self.header, self.value]));
+            return parsed.to_string();
+        }
+        request.to_owned()
     }
 }

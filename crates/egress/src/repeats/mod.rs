@@ -2,10 +2,12 @@
 
 mod identity;
 mod key;
+mod rule;
 mod run;
 mod warning;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -14,6 +16,8 @@ use worker_protocol::{Answer, Call, Close, Operation};
 
 use self::identity::RequestIdentity;
 pub use self::key::CallIdempotencyKey;
+pub use self::rule::{LostRequest, Objection};
+pub(crate) use self::run::Clearance;
 pub use self::run::RunRepeats;
 use self::warning::Hazard;
 use crate::net::OutgoingRequest;
@@ -27,6 +31,8 @@ const ANSWERED_MAX: usize = 256;
 const WARNINGS_MAX: usize = 5;
 /// Identical requests that start closer together than this are concurrent on purpose.
 const OVERLAP_MS_MIN: u64 = 50;
+/// A worker reports that it is idle after 20 ms. A frame that is younger than this has crossed that report, and wakes it.
+const IDLE_AFTER_MIN: Duration = Duration::from_millis(15);
 
 /// One sending of a request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -43,6 +49,15 @@ struct TrackedCall {
     sending: Sending,
     /// The lost request that this call repeats.
     earlier: Option<Sending>,
+    /// The overdue request that this call repeats.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    overdue_twin: Option<Sending>,
+    /// Whether a timer has made the code go on without this call's response, as in a `Promise.race`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_overdue: bool,
+    /// Whether the code has sent this request several times at once on purpose. It then never counts as overdue.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_concurrent: bool,
     /// The warning that is due if the call reaches its host.
     hazard: Option<Hazard>,
     /// The response's status, once its head has arrived. A tool's result counts as 200.
@@ -53,13 +68,33 @@ struct TrackedCall {
     follows_redirect: bool,
 }
 
-/// A lost request that a call repeats.
-#[derive(Clone, Debug)]
-pub struct LostRequest {
-    /// When it was sent, in milliseconds since the Unix epoch.
-    pub sent_ms: u64,
-    /// Its idempotency key, if the host would recognize the repeat by it.
-    pub key: Option<CallIdempotencyKey>,
+impl TrackedCall {
+    fn new(call: &Call, effect: &Effect) -> Option<Self> {
+        if !matches!(call.operation(), Operation::Fetch | Operation::Tool) {
+            return None;
+        }
+        let body = call.body.as_deref().unwrap_or_default();
+        Some(Self {
+            sending: Sending {
+                identity: RequestIdentity::of(call.operation, &call.request, body, effect),
+                what: effect.what.clone(),
+                sent_ms: None,
+                key: None,
+            },
+            earlier: None,
+            overdue_twin: None,
+            is_overdue: false,
+            is_concurrent: false,
+            hazard: None,
+            status: None,
+            location: None,
+            follows_redirect: false,
+        })
+    }
+
+    fn is_in_flight(&self) -> bool {
+        self.sending.sent_ms.is_some() && self.status.is_none()
+    }
 }
 
 /// Tracks the calls with side effects of one run or task. Steps store it, so its names must not change.
@@ -71,6 +106,12 @@ pub struct RepeatTracker {
     hazards: Vec<(Hazard, String)>,
     #[serde(skip)]
     answered: VecDeque<(u32, TrackedCall)>,
+    /// When the code was last sent a frame.
+    #[serde(skip)]
+    last_frame: Option<Instant>,
+    /// Whether the code has become idle since then, so that only a timer can make it go on.
+    #[serde(skip)]
+    is_idle: bool,
 }
 
 impl RepeatTracker {
@@ -86,24 +127,19 @@ impl RepeatTracker {
             open: self.open.clone(),
             lost: self.lost.clone(),
             hazards: self.hazards.clone(),
-            answered: VecDeque::new(),
+            ..Self::default()
         }
     }
 
     /// Starts tracking a call whose body is complete. Each lost request is matched with one call at a time, so two equal
     /// payments that were both lost keep their two keys.
     pub fn begin(&mut self, call: &Call, effect: &Effect, now_ms: u64) {
-        if self.open.contains_key(&call.id)
-            || !matches!(call.operation(), Operation::Fetch | Operation::Tool)
-        {
+        let Some(mut tracked) =
+            TrackedCall::new(call, effect).filter(|_| !self.open.contains_key(&call.id))
+        else {
             return;
-        }
-        let identity = RequestIdentity::of(
-            call.operation,
-            &call.request,
-            call.body.as_deref().unwrap_or_default(),
-            effect,
-        );
+        };
+        let identity = &tracked.sending.identity;
         let best_match = self
             .lost
             .iter()
@@ -116,45 +152,68 @@ impl RepeatTracker {
                 )
             })
             .map(|(position, _)| position);
-        let earlier = best_match.and_then(|position| self.lost.remove(position));
-        let hazard = match &earlier {
-            Some(earlier) => hazard_of_repeat(earlier, &identity, now_ms),
-            None => self
-                .is_in_flight(&identity, now_ms)
-                .then_some(Hazard::Overlapped),
-        };
-        let sending = Sending {
-            identity,
-            what: effect.what.clone(),
-            sent_ms: None,
-            key: None,
-        };
-        self.open.insert(
-            call.id,
-            TrackedCall {
-                sending,
-                earlier,
-                hazard,
-                status: None,
-                location: None,
-                follows_redirect: false,
-            },
-        );
+        if let Some(earlier) = best_match.and_then(|position| self.lost.remove(position)) {
+            let inherits_key = identity.own_key.is_none()
+                && earlier.identity.own_key.is_none()
+                && earlier.key.as_ref().is_some_and(|key| now_ms < key.until_ms);
+            tracked.hazard = (inherits_key && earlier.identity.headers != identity.headers)
+                .then_some(Hazard::HeadersChanged);
+            tracked.earlier = Some(earlier);
+        } else if let Some(twin) = self.unanswered_twin(identity) {
+            if twin.is_overdue {
+                tracked.overdue_twin = Some(twin.sending.clone());
+            } else {
+                let age_ms = now_ms.saturating_sub(twin.sending.sent_ms.unwrap_or(now_ms));
+                let may_be_retry = identity.is_http
+                    && identity.own_key.is_none()
+                    && !twin.is_concurrent
+                    && age_ms >= OVERLAP_MS_MIN;
+                tracked.hazard = may_be_retry.then_some(Hazard::Overlapped);
+                (twin.is_concurrent, tracked.is_concurrent) = (true, true);
+            }
+        }
+        self.open.insert(call.id, tracked);
     }
 
-    /// A timeout that only races the request, without aborting it, leaves it in flight.
-    fn is_in_flight(&self, identity: &RequestIdentity, now_ms: u64) -> bool {
-        identity.is_http
-            && identity.own_key.is_none()
-            && self.open.values().any(|call| {
-                call.status.is_none()
-                    && call.sending.identity.request == identity.request
-                    && call.sending.identity.headers == identity.headers
-                    && call
-                        .sending
-                        .sent_ms
-                        .is_some_and(|sent_ms| now_ms.saturating_sub(sent_ms) >= OVERLAP_MS_MIN)
-            })
+    /// Starts tracking a call that is known to repeat nothing.
+    fn begin_original(&mut self, call: &Call, effect: &Effect) {
+        self.open
+            .extend(TrackedCall::new(call, effect).map(|tracked| (call.id, tracked)));
+    }
+
+    /// The oldest unanswered call that is the same in every respect.
+    fn unanswered_twin(&mut self, identity: &RequestIdentity) -> Option<&mut TrackedCall> {
+        self.open
+            .values_mut()
+            .find(|call| call.status.is_none() && call.sending.identity == *identity)
+    }
+
+    /// Whether a call with this description could be a repeat.
+    fn has_doubt_about(&self, what: &str) -> bool {
+        let overdue = self
+            .open
+            .values()
+            .filter(|call| call.is_overdue && call.is_in_flight())
+            .map(|call| &call.sending);
+        let mut doubts = self.lost.iter().chain(overdue);
+        doubts.any(|sending| sending.what == what)
+    }
+
+    /// Records that the worker has reported that it is idle.
+    pub fn note_idle(&mut self) {
+        self.is_idle = self
+            .last_frame
+            .is_none_or(|sent| sent.elapsed() >= IDLE_AFTER_MIN);
+    }
+
+    /// Records that the code makes a call of any kind. A timeout that only races a request leaves it in flight, and
+    /// shows only in that the code goes on although nothing has arrived.
+    pub fn note_call(&mut self) {
+        if std::mem::take(&mut self.is_idle) {
+            for call in self.open.values_mut() {
+                call.is_overdue = call.is_in_flight() && !call.is_concurrent;
+            }
+        }
     }
 
     /// Tracks a safe call if it follows the redirect of a tracked one. To the code, both are one request.
@@ -190,20 +249,6 @@ impl RepeatTracker {
         }
     }
 
-    /// Returns the lost request that a call repeats.
-    pub fn repeated_by(&self, id: u32, now_ms: u64) -> Option<LostRequest> {
-        let call = self.open.get(&id)?;
-        let earlier = call.earlier.as_ref()?;
-        let has_same_key = earlier.identity.own_key == call.sending.identity.own_key;
-        Some(LostRequest {
-            sent_ms: earlier.sent_ms?,
-            key: earlier
-                .key
-                .clone()
-                .filter(|key| has_same_key && now_ms < key.until_ms),
-        })
-    }
-
     /// Records that a rule or a person decides about this call, so that it needs no warning.
     pub fn authorize(&mut self, id: u32) {
         if let Some(call) = self.open.get_mut(&id) {
@@ -226,11 +271,14 @@ impl RepeatTracker {
 
     /// Follows a frame that is delivered to the code.
     pub fn observe(&mut self, frame: &Frame) {
+        if !matches!(frame, Frame::Pause(_)) {
+            (self.last_frame, self.is_idle) = (Some(Instant::now()), false);
+        }
         match frame {
             Frame::Answer(answer) => self.observe_answer(answer),
             Frame::Piece(chunk) => {
                 if let Some(end) = &chunk.end {
-                    self.end(chunk.id, error_code(end).is_some());
+                    self.end(chunk.id, error_of(end).is_some());
                 }
             }
             _ => {}
@@ -241,12 +289,12 @@ impl RepeatTracker {
         let Some(call) = self.open.get_mut(&answer.id) else {
             return;
         };
-        if let Some(code) = error_code(&answer.reply) {
-            if FailureCode::LOST_RESPONSE
-                .iter()
-                .all(|lost| lost.as_str() != code)
-                && !call.follows_redirect
-            {
+        if let Some(error) = error_of(&answer.reply) {
+            let is_lost = error["is_outcome_unknown"] == true
+                || FailureCode::LOST_RESPONSE
+                    .iter()
+                    .any(|lost| error["code"] == lost.as_str());
+            if !is_lost && !call.follows_redirect {
                 call.sending.sent_ms = None;
             }
             return self.end(answer.id, true);
@@ -258,16 +306,21 @@ impl RepeatTracker {
             .and_then(|location| location.trim_start_matches('.').split('#').next())
             .map(str::to_owned);
         match answer.piece.as_ref().and_then(|chunk| chunk.end.as_deref()) {
-            Some(end) => self.end(answer.id, error_code(end).is_some()),
+            Some(end) => self.end(answer.id, error_of(end).is_some()),
             None if !head.has_body => self.end(answer.id, false),
             None => {}
         }
     }
 
-    /// Follows the code's closing of a call, for example at its own timeout.
-    pub fn close(&mut self, close: &Close) {
-        if let Some(call) = self.open.get(&close.id) {
-            self.end(close.id, close.is_aborted || call.status.is_none());
+    /// Follows the code's closing of a call, for example at its own timeout. `withdraw` keeps the call from being
+    /// sent, and returns false if it is too late for that.
+    pub fn close(&mut self, close: &Close, withdraw: impl FnOnce() -> bool) {
+        if let Some(call) = self.open.get_mut(&close.id) {
+            if call.is_in_flight() && !call.follows_redirect && withdraw() {
+                call.sending.sent_ms = None;
+            }
+            let is_lost = close.is_aborted || call.status.is_none();
+            self.end(close.id, is_lost);
         } else if close.is_aborted
             && let Some(position) = self.answered.iter().position(|(id, _)| *id == close.id)
             && let Some((_, call)) = self.answered.remove(position)
@@ -287,8 +340,8 @@ impl RepeatTracker {
         if let Some(hazard) = call.hazard.take() {
             self.add_hazard(hazard, &call.sending.what);
         }
-        // With 502 and 504, a gateway reports that it got no response either.
-        if is_lost || matches!(call.status, Some(502 | 504)) {
+        // With these statuses, a gateway reports that it got no response either. The last two are Cloudflare's.
+        if is_lost || matches!(call.status, Some(502 | 504 | 520 | 524)) {
             return self.add_lost(call.sending);
         }
         // These statuses say nothing about the earlier request.
@@ -321,7 +374,7 @@ impl RepeatTracker {
     }
 
     /// The warnings for the caller.
-    pub fn warnings(&self, is_task: bool) -> Vec<String> {
+    pub fn warnings(&self) -> Vec<String> {
         let in_flight = self
             .open
             .values()
@@ -338,7 +391,7 @@ impl RepeatTracker {
             .chain(in_flight)
             .chain(unanswered.map(|lost| (Hazard::Unanswered, &lost.what)));
         let mut warnings = Vec::new();
-        for warning in all.map(|(hazard, what)| hazard.describe(what, is_task)) {
+        for warning in all.map(|(hazard, what)| hazard.describe(what)) {
             if warnings.contains(&warning) {
                 continue;
             }
@@ -352,22 +405,11 @@ impl RepeatTracker {
     }
 }
 
-fn hazard_of_repeat(earlier: &Sending, repeat: &RequestIdentity, now_ms: u64) -> Option<Hazard> {
-    match &earlier.key {
-        _ if !repeat.is_http => Some(Hazard::ToolRepeated),
-        _ if earlier.identity.own_key != repeat.own_key => Some(Hazard::KeyChanged),
-        Some(key) if now_ms >= key.until_ms => Some(Hazard::KeyExpired),
-        _ if repeat.own_key.is_some() => None,
-        Some(_) => (earlier.identity.headers != repeat.headers).then_some(Hazard::HeadersChanged),
-        None => Some(Hazard::Repeated),
-    }
-}
-
-/// Returns the code of the failure in a reply, or at the end of a body.
-fn error_code(json: &str) -> Option<String> {
+/// Returns the failure in a reply, or at the end of a body.
+fn error_of(json: &str) -> Option<Value> {
     if !json.starts_with(r#"{"error""#) {
         return None;
     }
-    let reply: Value = serde_json::from_str(json).ok()?;
-    Some(reply["error"]["code"].as_str()?.to_owned())
+    let mut reply: Value = serde_json::from_str(json).ok()?;
+    Some(reply.get_mut("error")?.take()).filter(|error| error["code"].is_string())
 }

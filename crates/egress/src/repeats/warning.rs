@@ -8,42 +8,24 @@ use serde::{Deserialize, Serialize};
 pub(super) enum Hazard {
     /// The response was lost, and no repeat got one.
     Unanswered,
-    /// The request was repeated without protection.
+    /// The request was repeated without protection. Only the steps of release 0.7.0 and earlier have this.
+    #[serde(alias = "key_changed", alias = "key_expired", alias = "tool_repeated")]
     Repeated,
-    /// The code repeated the request with another idempotency key of its own.
-    KeyChanged,
-    /// The request was repeated after the host may have forgotten its key.
-    KeyExpired,
     /// The request got the key of a lost one that had other headers.
     HeadersChanged,
-    /// The request was repeated while it was still in flight.
+    /// The request was sent while the same one was in flight, and nothing shows that it is a retry.
     Overlapped,
-    /// A tool call was repeated.
-    ToolRepeated,
 }
 
 impl Hazard {
     /// Describes the hazard for the call `what`.
-    pub fn describe(self, what: &str, is_task: bool) -> String {
-        let repeated = format!(
-            "{what} was sent again after its response was lost, so it may have taken effect twice"
-        );
+    pub fn describe(self, what: &str) -> String {
         match self {
             Self::Unanswered => format!(
                 "{what} got no complete response, and may have taken effect: check before you send it again"
             ),
-            Self::Repeated if is_task => format!(
-                "{repeated}; to prevent that, set `idempotency` or `unknown` in the host's [net] rule"
-            ),
             Self::Repeated => format!(
-                "{repeated}; to prevent that, send one Idempotency-Key with all attempts, or run the code as a durable task with \
-                 `idempotency` or `unknown` in the host's [net] rule"
-            ),
-            Self::KeyChanged => format!(
-                "{repeated}: the code changed its idempotency key; keep the key, or omit it in a task whose [net] rule has `idempotency`"
-            ),
-            Self::KeyExpired => format!(
-                "{repeated}: the key of the `idempotency` rule had expired; `unknown` in that rule prevents this"
+                "{what} was sent again after its response was lost, so it may have taken effect twice"
             ),
             Self::HeadersChanged => format!(
                 "{what} got the idempotency key of a lost request with the same body and other headers, so the host may have \
@@ -51,11 +33,8 @@ impl Hazard {
             ),
             Self::Overlapped => format!(
                 "{what} was sent again while the same request was still unanswered, so both may have taken effect; if this was a \
-                 retry, end the first with an AbortSignal, so that a task can apply the host's `idempotency` or `unknown` rule"
+                 retry, end the first with an AbortSignal, so that the node can recognize it"
             ),
-            Self::ToolRepeated => {
-                format!("{repeated}; `approve` in [tools] lets a person decide that")
-            }
         }
     }
 }

@@ -205,6 +205,10 @@ impl RunHost for ExecutionRecord {
         })
     }
 
+    fn note_idle(&self) {
+        self.context.call_log.repeats.note_idle();
+    }
+
     fn release_slot(&self, own_bytes: u64) {
         self.slot_holder.start_waiting(own_bytes);
         self.try_release_slot();

@@ -16,6 +16,7 @@ pub(super) fn failure(error: Error) -> Failure {
         _ => FailureCode::ToolServerFailed,
     };
     let mut failure = Failure::new(code, error.to_string());
+    failure.is_outcome_unknown = matches!(error.kind, ErrorKind::InvalidReply { .. });
     if let ErrorKind::Rejected { data, .. } = error.kind {
         failure.data = data;
     }

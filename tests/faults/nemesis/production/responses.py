@@ -52,15 +52,15 @@ class Payment:
         """Whether each condition holds, by the category of its anomaly."""
         has_warning = any(WARNING in warning for warning in self.warnings)
         was_retried = len(self.keys) > 1 and self.result == "paid"
-        if not self.is_task or self.rule == "plain":
-            return {"failed retry": was_retried, "silent repeat": has_warning}
+        # A run cannot wait for a person.
+        rule = ("ask" if self.is_task else "reject") if self.rule in ("plain", "ask") else self.rule
         by_rule = {
             "idempotency": {"failed retry": was_retried, "changed key": len(set(self.keys)) == 1 and None not in self.keys},
             "again": {"failed retry": was_retried},
             "reject": {"ignored rule": len(self.keys) == 1 and self.result == "outcome_unknown"},
             "ask": {"ignored rule": len(self.keys) == 1 and self.result == "resolved"},
         }
-        return {**by_rule[self.rule], "false warning": not has_warning}
+        return {**by_rule[rule], "false warning": not has_warning}
 
 
 class LossyService:

@@ -70,7 +70,7 @@ impl TryFrom<IdempotencyTable> for Idempotency {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum OnUnknown {
-    /// Suspend the program until a person decides.
+    /// Suspend the program until a person decides. A run that cannot wait fails the request.
     Ask,
     /// Send the request again.
     Again,

@@ -31,13 +31,14 @@ pub struct NetTable {
     paths: Vec<String>,
     /// Whether the names in `hosts` may resolve to addresses that are not public.
     private: bool,
-    /// Whether the requests have no side effects, so that a task may repeat them.
+    /// Whether the requests have no side effects, so that they may be repeated.
     safe: bool,
     /// The host's support for idempotency keys.
     #[schemars(with = "Option<super::effects::IdempotencyTable>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     idempotency: Option<Idempotency>,
-    /// How to handle a lost response: `ask`, `again` or `reject`. Default: `again` for PUT and DELETE, otherwise `ask`.
+    /// What happens to the repeat of a request whose outcome is unknown: `ask`, `again` or `reject`. Outside a task, `ask`
+    /// rejects it. Default: `again` for PUT and DELETE, otherwise `ask`.
     #[schemars(with = "Option<String>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     unknown: Option<OnUnknown>,

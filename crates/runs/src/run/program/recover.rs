@@ -288,10 +288,9 @@ impl Recovery<'_> {
         // If the current rules deny the call, a repeat would fail as though nothing had been sent.
         let is_allowed = effect.as_ref().is_none_or(|effect| effect.is_allowed);
         let is_free = is_allowed
-            && match (&effect, unknown) {
-                (None, _) | (_, Some(OnUnknown::Again)) => true,
-                (Some(effect), unknown) => effect.is_idempotent && unknown.is_none(),
-            };
+            && effect
+                .as_ref()
+                .is_none_or(|effect| effect.on_unknown() == OnUnknown::Again);
         let has_key = is_allowed && key.as_ref().is_some_and(|key| now_ms() < key.until_ms);
         if supplied.is_some() || is_free || has_key {
             let may_retry = has_key && !self.program.cancelling;

@@ -105,6 +105,10 @@ impl RunHost for SliceHost<'_> {
         .boxed()
     }
 
+    fn note_idle(&self) {
+        self.pending_calls.table().repeats.note_idle();
+    }
+
     fn release_slot(&self, own_bytes: u64) {
         self.record.release_slot(own_bytes);
     }

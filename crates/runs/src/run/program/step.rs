@@ -206,15 +206,10 @@ impl OpenCall {
 
     /// Builds the call to send, adding the idempotency key unless the code has set that header itself.
     pub fn call(&self) -> Call {
-        let mut request = self.request.clone();
-        if let Stage::Sent { key: Some(key), .. } = &self.stage
-            && let Ok(mut parsed) = serde_json::from_str::<Value>(&request)
-            && let Some(headers) = parsed.get_mut("headers").and_then(Value::as_array_mut)
-            && headers.iter().all(|pair| pair[0] != key.header)
-        {
-            headers.push(json!([key.header, key.value]));
-            request = parsed.to_string();
-        }
+        let request = match &self.stage {
+            Stage::Sent { key: Some(key), .. } => key.add_to(&self.request),
+            _ => self.request.clone(),
+        };
         Call {
             id: self.id,
             operation: self.operation,

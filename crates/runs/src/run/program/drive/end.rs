@@ -27,7 +27,7 @@ impl Program<'_> {
         reply.warnings.extend(self.delivery.discarded().warnings());
         reply
             .warnings
-            .extend(self.pending_calls.table().repeats.warnings(true));
+            .extend(self.pending_calls.table().repeats.warnings());
         let has_completed = reply.status == Status::Completed;
         reply.warnings.extend(
             self.pending_calls

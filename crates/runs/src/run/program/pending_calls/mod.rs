@@ -182,7 +182,10 @@ impl CallHandler for PendingCalls {
             return Err(ProtocolViolation("made a call after pausing"));
         }
         let id = match message {
-            CallMessage::Call(call) => return table.begin(call),
+            CallMessage::Call(call) => {
+                table.repeats.note_call();
+                return table.begin(call);
+            }
             CallMessage::Close(close) => {
                 // A step withdraws the approval or the offer of a call that the code has abandoned.
                 if table
@@ -192,7 +195,10 @@ impl CallHandler for PendingCalls {
                 {
                     table.deliver(Frame::Pause(Pause {}));
                 }
-                table.repeats.close(&close);
+                let carried = table.open.get(&close.id).filter(|entry| entry.carried.is_some());
+                let call_log = carried.map(|entry| Arc::clone(&entry.call_log));
+                let withdraw = || call_log.is_some_and(|log| log.withdraw());
+                table.repeats.close(&close, withdraw);
                 table.end(close.id);
                 table.deliver_due_control();
                 return Ok(());

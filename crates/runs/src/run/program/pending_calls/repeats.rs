@@ -1,8 +1,8 @@
-//! Applies the host's rule when the code repeats a request whose response was lost.
+//! Applies the rules for repeats when the code sends a request again whose outcome is unknown.
 
 use common::config::OnUnknown;
 use common::util::clock::now_ms;
-use egress::FailureCode;
+use egress::Objection;
 use worker_protocol::Call;
 use worker_protocol::to_worker::Frame;
 
@@ -35,40 +35,32 @@ impl PendingCallTable {
             now_ms(),
         );
         let needs_approval = call.approval.is_some();
-        if needs_approval || effect.rule.unknown == Some(OnUnknown::Again) {
+        if needs_approval || effect.on_unknown() == OnUnknown::Again {
             self.repeats.authorize(id);
         }
         if let Stage::Sent { at_ms, key } = &call.stage {
             self.repeats.mark_sent(id, *at_ms, key.clone());
             return false;
         }
-        let Some(lost) = self
-            .repeats
-            .repeated_by(id, now_ms())
-            .filter(|_| call.client.is_none())
-        else {
+        let Some(lost) = self.repeats.repeated_by(id, now_ms()) else {
             return false;
         };
-        // An open stream keeps the program from being suspended.
-        let can_suspend = !self.has_open_stream();
-        match effect.rule.unknown {
-            _ if needs_approval && can_suspend => self.hold_for_decision(id),
-            _ if needs_approval || lost.key.is_some() => return false,
-            None | Some(OnUnknown::Again) => return false,
-            Some(OnUnknown::Ask) if can_suspend => self.hold_for_decision(id),
-            Some(OnUnknown::Ask | OnUnknown::Reject) => {
-                let message = format!(
-                    "nothing was sent: {} was already sent at {} and may have taken effect, and `unknown` in the host's rule \
-                     forbids a repeat",
-                    effect.what,
-                    cluster::schedule::time_text(lost.sent_ms)
-                );
+        // Recovery cannot stand in for a client, and an open stream keeps the program from being suspended.
+        let can_ask = call.client.is_none() && !lost.is_in_flight && !self.has_open_stream();
+        if needs_approval {
+            // Otherwise the call's own approval decides.
+            if can_ask {
+                self.hold_for_decision(id);
+            }
+            return can_ask;
+        }
+        match self.repeats.objection(id, &effect, now_ms()) {
+            None => return false,
+            Some(objection) if objection.may_ask && can_ask => self.hold_for_decision(id),
+            Some(Objection { failure, .. }) => {
                 self.open.entry(id).and_modify(|entry| entry.is_held = true);
-                self.deliver(Frame::Answer(failed_answer(
-                    id,
-                    FailureCode::OutcomeUnknown,
-                    message,
-                )));
+                let refusal = failed_answer(id, failure.code, failure.message);
+                self.deliver(Frame::Answer(refusal));
             }
         }
         true

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cluster::proto::{TaskCall, TaskStep};
 use cluster::state::CONNECTIONS_CALL;
 use common::util::clock::now_ms;
-use egress::{CallIdempotencyKey, CallRecord, Effect};
+use egress::{CallRecord, Effect};
 use worker_protocol::to_worker::Frame;
 use worker_protocol::{BodyChunk, Pause};
 
@@ -55,14 +55,8 @@ impl PendingCallTable {
             .by_ref()
             .take(capacity)
             .map(|PendingCallEntry { call, .. }| {
-                let key = self
-                    .repeats
-                    .repeated_by(call.id, at_ms)
-                    .and_then(|lost| lost.key)
-                    .or_else(|| {
-                        let effect = self.call_factory.effect(call.operation, &call.request)?;
-                        CallIdempotencyKey::of(&effect, at_ms)
-                    });
+                let effect = self.call_factory.effect(call.operation, &call.request);
+                let key = effect.and_then(|effect| self.repeats.key_for(call.id, &effect, at_ms));
                 self.repeats.mark_sent(call.id, at_ms, key.clone());
                 call.stage = if call.is_connection() {
                     Stage::Live { is_answered: false }
@@ -156,6 +150,7 @@ impl PendingCallTable {
             (self.is_cancelled, self.abandoned) = (step.is_cancelled, step.abandoned.clone());
             self.cancellation_guard = step.cancellation_guard.clone();
             self.repeats = step.repeats.clone();
+            self.repeats.note_idle();
             self.has_step = true;
             for warning in &step.connection_warnings {
                 self.connections.warn(warning.clone());

@@ -89,8 +89,7 @@ const NOT_DURABLE: &str =
              the first request is still running. Reusing the key for a different request is rejected"),
         ("Idempotency-Repeat" = Option<String>, Header, description =
             "What a retry does if the earlier run with its key may have had side effects and its result is lost: \
-             `deny` fails with `run_interrupted`, and `allow` runs the code again. The default is `allow` for a \
-             streamed request, and otherwise `deny`"),
+             `deny` fails with `run_interrupted`, and `allow` runs the code again. The default is `deny`"),
         body::SourceOptions,
     ),
     request_body(
@@ -138,8 +137,7 @@ pub async fn exec(
     merge_idempotency_key(&headers, &mut request.idempotency_key)?;
     let prefer = Prefer::of(&headers);
     let is_streamed = events::wants_stream(&headers) && !prefer.respond_async;
-    // The 0.4.0 libraries send no header. They stream every run, and resend one only if it is declared safe.
-    request.allows_repeat = caller.repeat.is_allowed_or(is_streamed)?;
+    request.allows_repeat = caller.repeat.is_allowed()?;
     if is_streamed {
         return Ok(events::run_response(
             state.executions.stream(&caller, request).await?,

@@ -106,7 +106,8 @@ impl SingleCall {
     ) -> Answer {
         let (id, shape) = (self.call.id, CallShape::of(self.call.operation));
         // The program has applied the rules for repeats.
-        self.calls.start(std::mem::take(&mut self.call), Clearance::Send(None));
+        self.calls
+            .start(std::mem::take(&mut self.call), Clearance::Send(None));
         let mut answer = loop {
             match self.next(from_code).await {
                 Frame::Answer(answer) => break answer,

@@ -25,7 +25,7 @@ pub(in crate::mcp) async fn run_and_follow(
     (wait_ms, timeout_ms_max): (Option<u64>, u64),
     mut listener: CallNotifier,
 ) -> Result<CallToolResult, ToolError> {
-    request.allows_repeat = caller.repeat.is_allowed_or(false)?;
+    request.allows_repeat = caller.repeat.is_allowed()?;
     let _relay = executions.relay_guard();
     if wait_ms.is_none() && !listener.wants_lines() {
         // The client wants no notifications, so there is no need to follow the output.
@@ -67,7 +67,7 @@ pub(super) async fn start(
     mut arguments: Arguments,
 ) -> Result<CallToolResult, ToolError> {
     let mut request = request_with_files(&mut arguments)?;
-    request.allows_repeat = arguments.caller.repeat.is_allowed_or(false)?;
+    request.allows_repeat = arguments.caller.repeat.is_allowed()?;
     let timeout_ms = &mut request.options.limits.timeout_ms;
     timeout_ms.get_or_insert(config.limits.timeout_ms.max);
     let taken = executions.run_on_any_node(request, Some(Duration::ZERO));

@@ -34,7 +34,10 @@ async fn serve(stream: TcpStream, payments: Payments) -> std::io::Result<()> {
         && !chunks.ends_with("0\r\n\r\n")
         && stream.read_line(&mut chunks).await? > 0
     {}
-    let Some((path, _)) = header("POST ").split_once(' ').or(header("PUT ").split_once(' ')) else {
+    let Some((path, _)) = header("POST ")
+        .split_once(' ')
+        .or(header("PUT ").split_once(' '))
+    else {
         return Ok(());
     };
     let is_first = {
@@ -48,7 +51,9 @@ async fn serve(stream: TcpStream, payments: Payments) -> std::io::Result<()> {
         Some("slow") => {
             wait_until("the release", async || {
                 let payments = payments.lock().expect("not poisoned");
-                payments.iter().any(|payment| payment.0 == format!("{path}/release"))
+                payments
+                    .iter()
+                    .any(|payment| payment.0 == format!("{path}/release"))
             })
             .await;
             (200, 4)

@@ -38,6 +38,7 @@ async fn retry_of_a_lost_run_repeats_nothing_unless_allowed() {
     shop.fleet.leader().await;
     for (key, body) in &cases {
         assert_interrupted(&shop.exec(1, body, &[]).await, &shop.web.host());
+        assert_interrupted(&shop.exec(2, body, &[STREAM]).await, "POST");
         assert_interrupted(&shop.exec(2, body, &[STREAM, DENY]).await, "POST");
         assert_interrupted(&shop.exec(2, body, &[ASYNC]).await, "POST");
         let tool = response(shop.send_mcp(2, body, &[])).await;
@@ -52,7 +53,7 @@ async fn retry_of_a_lost_run_repeats_nothing_unless_allowed() {
     }
     let repeats = [
         shop.exec(1, &cases[0].1, &[ALLOW]).await,
-        shop.exec(1, &cases[1].1, &[STREAM]).await,
+        shop.exec(1, &cases[1].1, &[STREAM, ALLOW]).await,
         response(shop.send_mcp(1, &cases[2].1, &[ALLOW])).await["result"]["structuredContent"]
             .take(),
     ];

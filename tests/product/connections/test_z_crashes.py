@@ -193,19 +193,19 @@ class Tasks(CrashTest):
 
 
 class WebSockets(CrashTest):
-    def test_a_resumed_task_warns_that_it_may_repeat_messages(self):
-        for label in "WebSocket default", "WebSocket again", "WebSocket after the step", "closed WebSocket":
+    def test_a_task_asks_before_it_repeats_a_message(self):
+        for label in "WebSocket default", "WebSocket ask", "WebSocket after the step", "closed WebSocket":
             with self.subTest(label):
                 case = crash()[label]
+                question(case)
+                self.assertEqual(messages(case), 1)
+                case.task.signal("outcome", "again")
                 self.assertEqual((case.task.result(), messages(case)), ("done", 2))
-                self.assertIn(IN_DOUBT, warnings_of(case.task.end()))
 
-    def test_the_rule_ask_asks(self):
-        case = crash()["WebSocket ask"]
-        question(case)
-        self.assertEqual(messages(case), 1)
-        case.task.signal("outcome", "again")
+    def test_the_rule_again_repeats_messages_with_a_warning(self):
+        case = crash()["WebSocket again"]
         self.assertEqual((case.task.result(), messages(case)), ("done", 2))
+        self.assertIn(IN_DOUBT, warnings_of(case.task.end()))
 
     def test_the_rule_reject_ends_the_task(self):
         for label in "WebSocket reject", "WebSocket without a step":

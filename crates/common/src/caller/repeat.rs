@@ -38,15 +38,14 @@ impl RepeatHeader {
         }
     }
 
-    /// Whether a repeat is allowed. `default` applies without the header.
+    /// Whether a repeat is allowed, which it is not without the header.
     ///
     /// # Errors
     /// The header is invalid.
-    pub fn is_allowed_or(self, default: bool) -> Result<bool, InvalidRepeatHeader> {
+    pub fn is_allowed(self) -> Result<bool, InvalidRepeatHeader> {
         match self {
-            Self::Absent => Ok(default),
             Self::Allow => Ok(true),
-            Self::Deny => Ok(false),
+            Self::Absent | Self::Deny => Ok(false),
             Self::Invalid => Err(InvalidRepeatHeader),
         }
     }

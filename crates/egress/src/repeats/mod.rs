@@ -155,7 +155,10 @@ impl RepeatTracker {
         if let Some(earlier) = best_match.and_then(|position| self.lost.remove(position)) {
             let inherits_key = identity.own_key.is_none()
                 && earlier.identity.own_key.is_none()
-                && earlier.key.as_ref().is_some_and(|key| now_ms < key.until_ms);
+                && earlier
+                    .key
+                    .as_ref()
+                    .is_some_and(|key| now_ms < key.until_ms);
             tracked.hazard = (inherits_key && earlier.identity.headers != identity.headers)
                 .then_some(Hazard::HeadersChanged);
             tracked.earlier = Some(earlier);

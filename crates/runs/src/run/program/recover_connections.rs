@@ -107,8 +107,7 @@ pub(super) async fn settle(
 
 /// The connections in doubt that no rule calls safe, each with its rule.
 ///
-/// The node does not record a WebSocket's messages, so one that was open at the step is in doubt. Its default is to
-/// resume with a warning, because released programs rely on resuming.
+/// The node does not record a WebSocket's messages, so one that was open at the step is in doubt.
 fn doubts(table: &PendingCallTable, policy: &Policy) -> Vec<(String, OnUnknown)> {
     let connections = table.connections_in_doubt.iter().filter_map(|name| {
         let rule = policy.tcp_effects(&tcp::destination_of(name)?)?;
@@ -122,7 +121,7 @@ fn doubts(table: &PendingCallTable, policy: &Policy) -> Vec<(String, OnUnknown)>
         })
         .filter_map(|call| table.call_factory.effect(call.operation, &call.request))
         .filter(|effect| !effect.rule.safe)
-        .map(|effect| (effect.what, effect.rule.unknown.unwrap_or(OnUnknown::Again)));
+        .map(|effect| (effect.what, effect.rule.unknown.unwrap_or(OnUnknown::Ask)));
     let mut doubts = Vec::new();
     for doubt in connections.chain(web_sockets) {
         if !doubts.contains(&doubt) {

@@ -195,7 +195,10 @@ impl CallHandler for PendingCalls {
                 {
                     table.deliver(Frame::Pause(Pause {}));
                 }
-                let carried = table.open.get(&close.id).filter(|entry| entry.carried.is_some());
+                let carried = table
+                    .open
+                    .get(&close.id)
+                    .filter(|entry| entry.carried.is_some());
                 let call_log = carried.map(|entry| Arc::clone(&entry.call_log));
                 let withdraw = || call_log.is_some_and(|log| log.withdraw());
                 table.repeats.close(&close, withdraw);

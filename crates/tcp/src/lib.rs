@@ -12,6 +12,7 @@
 //! * `warnings`: what callers are told about lost connections and unanswered writes.
 
 mod ack_pacer;
+mod certificate;
 mod connection;
 mod control;
 mod link;

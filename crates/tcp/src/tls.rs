@@ -75,7 +75,8 @@ impl TlsSession {
     }
 }
 
-/// Performs a handshake within the connect timeout. It succeeds with any certificate, so check the session.
+/// Performs a handshake within the connect timeout. It succeeds with any certificate whose key the server has, so
+/// check the session.
 pub(crate) async fn handshake(
     egress: &Egress,
     stream: Transport,
@@ -86,9 +87,12 @@ pub(crate) async fn handshake(
     let outcome = tokio::time::timeout(timeout, try_handshake(egress, stream, to, options)).await;
     let outcome = outcome.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
     outcome.map_err(|error| {
-        let message = format!(
-            "the TLS handshake with {to} failed: {error}; check that the server offers TLS 1.2 or 1.3 on this port"
-        );
+        let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>());
+        let advice = match cause {
+            Some(Error::InvalidCertificate(_)) => "the server has not proved that it has the key of its certificate",
+            _ => "check that the server offers TLS 1.2 or 1.3 on this port",
+        };
+        let message = format!("the TLS handshake with {to} failed: {error}; {advice}");
         Failure::new(FailureCode::TlsFailed, message).at(to.to_string())
     })
 }
@@ -149,7 +153,7 @@ async fn try_handshake(
     Ok((Box::new(stream), session))
 }
 
-/// Accepts every server, and records what a real verifier has found.
+/// Accepts every server that has the key of its certificate, and records what a real verifier has found.
 #[derive(Debug)]
 struct RecordingVerifier {
     inner: Arc<dyn ServerCertVerifier>,
@@ -224,11 +228,7 @@ impl ServerCertVerifier for RecordingVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let verified = self
-            .inner
-            .verify_tls12_signature(message, certificate, signature);
-        self.record(verified.err());
-        Ok(HandshakeSignatureValid::assertion())
+        crate::certificate::verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -237,11 +237,7 @@ impl ServerCertVerifier for RecordingVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let verified = self
-            .inner
-            .verify_tls13_signature(message, certificate, signature);
-        self.record(verified.err());
-        Ok(HandshakeSignatureValid::assertion())
+        crate::certificate::verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

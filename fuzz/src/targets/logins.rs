@@ -16,9 +16,9 @@ pub const TARGET: Target = Target {
 };
 
 const URLS: [&str; 5] = [
-    "postgres://app:PASSWORD@203.0.113.7/shop",
-    "mysql://app:PASSWORD@203.0.113.7/shop",
-    "redis://app:PASSWORD@203.0.113.7",
+    "postgres://app:PASSWORD@127.0.0.1/shop",
+    "mysql://app:PASSWORD@127.0.0.1/shop",
+    "redis://app:PASSWORD@127.0.0.1",
     "postgres://app:PASSWORD@db.example/?channel_binding=require",
     "mysql://app:PASSWORD@db.example/",
 ];

@@ -4,6 +4,7 @@ use common::config::SecretText;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use url::Url;
 
+use super::AuthMethods;
 use crate::policy::Destination;
 
 /// The characters that are escaped in a user name.
@@ -87,6 +88,18 @@ pub enum DatabaseUrlError {
          them, and pass a private CA with --net-ca FILE"
     )]
     Parameter,
+    /// `require_auth` or `channel_binding` has an unknown value.
+    #[error(
+        "the URL has an unknown login setting: `channel_binding` takes require, prefer or disable, and `require_auth` \
+         a list of scram-sha-256, md5, password and none, with `!` before all or none of them"
+    )]
+    AuthSetting,
+    /// The URL demands a protection that the node cannot give.
+    #[error("the node cannot enforce the URL's parameter `{name}` for this database: remove it, and rely on TLS")]
+    Unenforceable {
+        /// The parameter.
+        name: &'static str,
+    },
 }
 
 /// A database's address and credentials.
@@ -106,6 +119,8 @@ pub struct DatabaseUrl {
     pub encryption: Encryption,
     /// Whether PostgreSQL's login must be bound to the TLS connection.
     pub requires_channel_binding: bool,
+    /// The methods with which the node may log in to PostgreSQL.
+    pub auth_methods: AuthMethods,
     /// The path and the driver's own parameters, as they were written.
     suffix: String,
 }
@@ -117,14 +132,7 @@ impl DatabaseUrl {
     /// The text is not such a URL, or has a parameter that the node cannot honour.
     pub fn parse(text: &str) -> Result<Self, DatabaseUrlError> {
         let url = Url::parse(text).map_err(|_| DatabaseUrlError::Malformed)?;
-        // SQLAlchemy's URLs name a driver after a plus sign.
-        let scheme = url.scheme().split('+').next().unwrap_or_default();
-        let kind = match scheme {
-            "postgres" | "postgresql" => DatabaseKind::Postgres,
-            "mysql" | "mariadb" => DatabaseKind::Mysql,
-            "redis" | "rediss" => DatabaseKind::Redis,
-            _ => return Err(DatabaseUrlError::Scheme),
-        };
+        let (kind, scheme_has_tls) = parse_scheme(url.scheme())?;
         // After an unescaped `/`, `?` or `#` in a password, its rest would pass for a part that code may see.
         let query = url.query().unwrap_or_default();
         if url.path().contains('@') || query.contains('@') || url.fragment().is_some() {
@@ -144,9 +152,9 @@ impl DatabaseUrl {
         let port = url.port().unwrap_or(kind.default_port());
         let destination = host.and_then(|host| Destination::tcp(host, port));
         let destination = destination.ok_or(DatabaseUrlError::Malformed)?;
-        let is_plain = match kind {
-            DatabaseKind::Redis => scheme == "redis",
-            DatabaseKind::Postgres | DatabaseKind::Mysql => destination.address().is_some(),
+        let is_loopback = match destination.address() {
+            Some(address) => address.to_canonical().is_loopback(),
+            None => kind == DatabaseKind::Redis && destination.host.to_string() == "localhost",
         };
         let mut parsed = Self {
             kind,
@@ -154,12 +162,13 @@ impl DatabaseUrl {
             user: decode(url.username())?,
             password: decode(url.password().unwrap_or_default())?.into(),
             database: decode(url.path().trim_start_matches('/'))?,
-            encryption: if is_plain {
+            encryption: if is_loopback && !scheme_has_tls {
                 Encryption::None
             } else {
                 Encryption::Verified
             },
             requires_channel_binding: false,
+            auth_methods: AuthMethods::default(),
             suffix: url.path().to_owned(),
         };
         let mut separator = '?';
@@ -179,15 +188,34 @@ impl DatabaseUrl {
 
     /// Returns whether the parameter is the node's. The others are for the driver.
     fn apply_parameter(&mut self, name: &str, value: String) -> Result<bool, DatabaseUrlError> {
+        let is_postgres = self.kind == DatabaseKind::Postgres;
+        let unenforceable = |name| Err(DatabaseUrlError::Unenforceable { name });
         match name {
             "user" | "username" => self.user = value,
             "password" | "pwd" => self.password = value.into(),
-            "channel_binding" => self.requires_channel_binding = value == "require",
+            "channel_binding" | "channel-binding" | "channelbinding" => match value.as_str() {
+                "prefer" | "disable" => {}
+                "require" if is_postgres => self.requires_channel_binding = true,
+                "require" => return unenforceable("channel_binding"),
+                _ => return Err(DatabaseUrlError::AuthSetting),
+            },
+            "require_auth" | "require-auth" | "requireauth" => {
+                if !is_postgres {
+                    return unenforceable("require_auth");
+                }
+                self.auth_methods = AuthMethods::parse(&value).ok_or(DatabaseUrlError::AuthSetting)?;
+            }
+            "gssencmode" if value == "prefer" || value == "disable" => {}
+            "gssencmode" => return unenforceable("gssencmode"),
+            "requirepeer" => return unenforceable("requirepeer"),
             "sslmode" | "ssl-mode" | "ssl_mode" | "ssl" | "tls" | "sslaccept" | "usessl" => {
                 self.encryption = encryption(&value)?;
             }
-            "requiressl" | "require_ssl" if value == "false" || value == "0" => {}
-            "requiressl" | "require_ssl" => self.encryption = Encryption::Verified,
+            "requiressl" | "require_ssl" | "verifyservercertificate" | "encrypt" | "secure" => {
+                if value != "false" && value != "0" {
+                    self.encryption = Encryption::Verified;
+                }
+            }
             "sslrootcert" if value == "system" => self.encryption = Encryption::Verified,
             "host" | "hostaddr" | "port" | "socket" | "unix_socket" => {
                 return Err(DatabaseUrlError::Parameter);
@@ -213,6 +241,28 @@ impl DatabaseUrl {
         let port = self.destination.port;
         format!("{scheme}://{user}{host}:{port}{}", self.suffix)
     }
+}
+
+/// Returns the protocol, and whether the scheme asks for TLS.
+fn parse_scheme(scheme: &str) -> Result<(DatabaseKind, bool), DatabaseUrlError> {
+    let mut parts = scheme.split('+');
+    let (kind, mut has_tls) = match parts.next() {
+        Some("postgres" | "postgresql") => (DatabaseKind::Postgres, false),
+        Some("mysql" | "mariadb") => (DatabaseKind::Mysql, false),
+        Some("redis") => (DatabaseKind::Redis, false),
+        Some("rediss") => (DatabaseKind::Redis, true),
+        _ => return Err(DatabaseUrlError::Scheme),
+    };
+    for part in parts {
+        let is_transport = ["ssh", "srv", "unix", "socket"].contains(&part);
+        if part.contains("tls") || part.contains("ssl") {
+            has_tls = true;
+        } else if is_transport || kind == DatabaseKind::Redis {
+            // Anything else is the name of a driver, as in SQLAlchemy's URLs.
+            return Err(DatabaseUrlError::Scheme);
+        }
+    }
+    Ok((kind, has_tls))
 }
 
 /// Every mode that asks for TLS verifies it, because the password goes to whoever answers.
@@ -249,7 +299,7 @@ mod tests {
                 "s/cret",
             ),
             (
-                "postgresql+psycopg://db:6543/shop?user=a%40b&password=hunter2&channel_binding=require",
+                "postgresql+psycopg://db:6543/shop?user=a%40b&password=hunter2&channel_binding=require&require_auth=md5",
                 "postgresql://a%40b@db.invalid:6543/shop",
                 "hunter2",
             ),
@@ -286,7 +336,20 @@ mod tests {
                 r#"mysql://a:b@127.0.0.1/c?ssl={"rejectUnauthorized":true}"#,
                 Encryption::Verified,
             ),
-            ("redis://:b@cache", Encryption::None),
+            ("postgres://a:b@[::1]/c", Encryption::None),
+            ("postgres://a:b@10.0.0.1/c", Encryption::Verified),
+            ("postgres://a:b@[fd00::1]/c", Encryption::Verified),
+            ("mysql://a:b@10.0.0.1/c", Encryption::Verified),
+            ("mysql://a:b@10.0.0.1/c?sslmode=disable", Encryption::None),
+            ("mysql+pymysql://a:b@127.0.0.1/c", Encryption::None),
+            ("mysql+ssl://a:b@127.0.0.1/c", Encryption::Verified),
+            ("redis://:b@cache", Encryption::Verified),
+            ("redis://:b@10.0.0.1", Encryption::Verified),
+            ("redis://:b@cache?sslmode=disable", Encryption::None),
+            ("redis://:b@localhost", Encryption::None),
+            ("redis://:b@127.0.0.1", Encryption::None),
+            ("redis+tls://:b@127.0.0.1", Encryption::Verified),
+            ("REDIS+SSL://:b@localhost", Encryption::Verified),
         ] {
             let url = DatabaseUrl::parse(text).expect(text);
             assert_eq!(url.encryption, expected, "{text}");
@@ -295,7 +358,8 @@ mod tests {
 
     #[test]
     fn rejects_what_could_expose_a_password_or_be_ignored() {
-        use DatabaseUrlError::{Malformed, NoUser, Parameter, Scheme, TlsMode};
+        use DatabaseUrlError::{AuthSetting, Malformed, NoUser, Parameter, Scheme, TlsMode};
+        let unenforceable = |name| DatabaseUrlError::Unenforceable { name };
         for (text, expected) in [
             ("postgres://app:12/34@db/shop", Malformed),
             ("postgres://app:12?34@db/shop", Malformed),
@@ -307,6 +371,14 @@ mod tests {
             ("postgres:///shop", Malformed),
             ("host=db password=a", Malformed),
             ("mongodb://app:a@db/shop", Scheme),
+            ("redis+sentinel://:a@cache", Scheme),
+            ("postgres+ssh://app:a@db/shop", Scheme),
+            ("postgres://app:a@db/?require_auth=scram", AuthSetting),
+            ("postgres://app:a@db/?require_auth=md5,!none", AuthSetting),
+            ("postgres://app:a@db/?channel_binding=required", AuthSetting),
+            ("postgres://app:a@db/?gssencmode=require", unenforceable("gssencmode")),
+            ("mysql://app:a@db/?require_auth=md5", unenforceable("require_auth")),
+            ("redis://:a@db?channel_binding=require", unenforceable("channel_binding")),
             ("postgres://db/shop", NoUser),
             ("postgres://app:a@db/shop?sslmode=allow", TlsMode),
             ("postgres://app:a@db/shop?sslrootcert=/ca.pem", Parameter),

@@ -4,8 +4,9 @@
 //! * `values`: loading and reloading the values; `replace`: search and replace, also across chunks.
 //! * `fill`: substitution in headers and URLs; `aws4`: AWS request signing.
 //! * `placeholder`: the placeholder format; `forms`: the encodings in which a host may echo a value.
-//! * `logins`: the secrets with `login = true`; `database_url`: their values.
+//! * `logins`: the secrets with `login = true`; `database_url` and `auth_methods`: their values.
 
+mod auth_methods;
 mod aws4;
 mod by_name;
 mod database_url;
@@ -28,6 +29,7 @@ use bytes::Bytes;
 use common::config::SecretConfig;
 use url::Url;
 
+pub use self::auth_methods::{AuthMethod, AuthMethods};
 pub use self::database_url::{DatabaseKind, DatabaseUrl, DatabaseUrlError, Encryption};
 use self::fill::{SecretInjector, WithheldReason, user_and_password};
 pub use self::logins::Login;

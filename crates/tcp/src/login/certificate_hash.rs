@@ -2,6 +2,8 @@
 
 use sha2::{Digest as _, Sha256, Sha384, Sha512};
 
+use crate::certificate::split_element;
+
 /// The object identifiers of RSA and ECDSA signatures with SHA-384 and with SHA-512.
 const WITH_SHA384: [&[u8]; 2] = [
     b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0c",
@@ -26,22 +28,6 @@ fn signature_algorithm(certificate: &[u8]) -> Option<&[u8]> {
     let (_signed_part, rest) = split_element(fields)?;
     let (identifier, _) = split_element(rest)?;
     Some(split_element(identifier)?.0)
-}
-
-/// Returns the contents of the first DER element, and what follows it.
-fn split_element(der: &[u8]) -> Option<(&[u8], &[u8])> {
-    let ([_tag, first], rest) = der.split_first_chunk()?;
-    match first {
-        0..=0x7f => rest.split_at_checked(usize::from(*first)),
-        0x81..=0x83 => {
-            let (digits, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
-            let length = digits
-                .iter()
-                .fold(0, |length, digit| length << 8 | usize::from(*digit));
-            rest.split_at_checked(length)
-        }
-        _ => None,
-    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
 //! Replaces a password in a stream with as many asterisks, which keeps the lengths in any protocol valid.
 
-use egress::secrets::SEARCHED_BYTES_MIN;
 use memchr::memmem::Finder;
+
+/// Minimum length of a password that is masked in query results.
+const MASKED_BYTES_MIN: usize = 16;
 
 /// Masks the password in consecutive chunks.
 ///
@@ -23,7 +25,7 @@ impl PasswordMask {
 
     /// The mask for query results. It leaves a short password alone, which ordinary data could contain.
     pub fn for_data(password: &[u8]) -> Self {
-        Self::new(if password.len() < SEARCHED_BYTES_MIN {
+        Self::new(if password.len() < MASKED_BYTES_MIN {
             b""
         } else {
             password

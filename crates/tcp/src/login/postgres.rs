@@ -3,6 +3,7 @@
 
 use base::erased::spawn_blocking;
 use bytes::{Bytes, BytesMut};
+use egress::secrets::AuthMethod;
 use postgres_protocol::authentication::md5_hash;
 use postgres_protocol::authentication::sasl::{
     ChannelBinding, SCRAM_SHA_256, SCRAM_SHA_256_PLUS, ScramSha256,
@@ -103,6 +104,7 @@ async fn authenticate(client: &mut Peer, server: &mut Upstream<'_>) -> Result<()
     let malformed = |_| LoginError::malformed("the server's challenge");
     let url = server.url();
     let mut scram = Scram::Unused;
+    let mut has_answered = false;
     for _ in 0..MESSAGES_MAX {
         let header: [u8; 5] = server.peer.take_array().await?;
         let [tag, length @ ..] = header;
@@ -123,7 +125,21 @@ async fn authenticate(client: &mut Peer, server: &mut Upstream<'_>) -> Result<()
         }
         let mut bytes = BytesMut::from(&[&header[..], &body].concat()[..]);
         let mut reply = BytesMut::new();
-        match (Message::parse(&mut bytes).map_err(malformed)?, scram) {
+        let message = Message::parse(&mut bytes).map_err(malformed)?;
+        let method = match &message {
+            Some(Message::AuthenticationOk) if !has_answered => Some(AuthMethod::None),
+            Some(Message::AuthenticationCleartextPassword) => Some(AuthMethod::Password),
+            Some(Message::AuthenticationMd5Password(_)) => Some(AuthMethod::Md5),
+            Some(Message::AuthenticationSasl(_)) => Some(AuthMethod::Scram),
+            _ => None,
+        };
+        if let Some(method) = method.filter(|method| !url.auth_methods.allows(*method)) {
+            return Err(LoginError::Failed(format!(
+                "the server asks for the method `{}`, which `require_auth` in the URL excludes; check its pg_hba.conf",
+                method.name()
+            )));
+        }
+        match (message, scram) {
             (Some(Message::AuthenticationOk), Scram::Finished) => {
                 return client.send(&[&header[..], &body].concat()).await;
             }
@@ -173,6 +189,7 @@ async fn authenticate(client: &mut Peer, server: &mut Upstream<'_>) -> Result<()
             _ => return Err(unsupported_method()),
         }
         server.peer.send(&reply).await?;
+        has_answered = true;
     }
     Err(LoginError::malformed("the server's part of the login"))
 }

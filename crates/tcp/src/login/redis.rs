@@ -6,7 +6,14 @@ const REPLY_BYTES_MAX: usize = 1024;
 
 pub(super) async fn log_in(server: &mut Upstream<'_>) -> Result<(), LoginError> {
     if server.wants_tls() {
-        server.start_tls().await?;
+        // Redis does not negotiate TLS, so a server without it shows only as a failed handshake.
+        server.start_tls().await.map_err(|error| match error {
+            LoginError::Other(mut failure) => {
+                failure.message += ". For a server without TLS, add `sslmode=disable` to the URL";
+                LoginError::Other(failure)
+            }
+            other => other,
+        })?;
     }
     let user = server.url().user.as_bytes();
     let arguments: &[&[u8]] = match (user, server.password()) {

@@ -61,7 +61,7 @@ async fn the_client_cannot_choose_the_user_and_sees_no_challenge() {
     let accepted = postgres_message(b'R', &[0; 4]);
     let from_server = [postgres_message(b'R', &[0, 0, 0, 3]), accepted.clone()].concat();
     let transcript = log_in(
-        "postgres://app:PASSWORD@10.0.0.1/shop",
+        "postgres://app:PASSWORD@127.0.0.1/shop",
         POSTGRES_STARTUP,
         &from_server,
     )
@@ -79,7 +79,7 @@ async fn the_client_cannot_choose_the_user_and_sees_no_challenge() {
 async fn an_echoed_password_is_masked() {
     let error = postgres_message(b'E', format!("SFATAL\0Mwrong: {PASSWORD}\0\0").as_bytes());
     let transcript = log_in(
-        "postgres://app:PASSWORD@10.0.0.1/",
+        "postgres://app:PASSWORD@127.0.0.1/",
         POSTGRES_STARTUP,
         &error,
     )
@@ -87,11 +87,11 @@ async fn an_echoed_password_is_masked() {
     assert!(contains(&transcript.to_client, "Mwrong: ****"));
 
     let refusal = format!("-ERR unknown command AUTH {PASSWORD}\r\n");
-    let transcript = log_in("redis://:PASSWORD@cache", b"", refusal.as_bytes()).await;
+    let transcript = log_in("redis://:PASSWORD@127.0.0.1", b"", refusal.as_bytes()).await;
     assert!(failure_of(&transcript).contains("AUTH ****"));
 
     let value = format!("+OK\r\n+{PASSWORD}\r\n");
-    let transcript = log_in("redis://:PASSWORD@cache", b"", value.as_bytes()).await;
+    let transcript = log_in("redis://:PASSWORD@127.0.0.1", b"", value.as_bytes()).await;
     assert_eq!(transcript.to_client.len(), PASSWORD.len() + 3);
 }
 
@@ -117,14 +117,14 @@ async fn a_server_cannot_skip_its_part_of_scram_or_the_channel_binding() {
     ]
     .concat();
     let transcript = log_in(
-        "postgres://app:PASSWORD@10.0.0.1/",
+        "postgres://app:PASSWORD@127.0.0.1/",
         POSTGRES_STARTUP,
         &from_server,
     )
     .await;
     assert!(failure_of(&transcript).contains("SCRAM"));
 
-    let url = "postgres://app:PASSWORD@10.0.0.1/?channel_binding=require";
+    let url = "postgres://app:PASSWORD@127.0.0.1/?channel_binding=require";
     for from_server in [accepted, postgres_message(b'R', &[0, 0, 0, 3])] {
         let transcript = log_in(url, POSTGRES_STARTUP, &from_server).await;
         assert!(failure_of(&transcript).contains("channel_binding"));
@@ -133,26 +133,62 @@ async fn a_server_cannot_skip_its_part_of_scram_or_the_channel_binding() {
 }
 
 #[tokio::test]
+async fn an_address_other_than_loopback_gets_no_password_without_tls() {
+    let asks_for_password = postgres_message(b'R', &[0, 0, 0, 3]);
+    for (url, from_server) in [
+        ("postgres://app:PASSWORD@192.0.2.1/", &asks_for_password[..]),
+        ("postgres://app:PASSWORD@[2001:db8::1]/", &asks_for_password[..]),
+        ("redis://:PASSWORD@192.0.2.1", &b"+OK\r\n"[..]),
+        ("redis://:PASSWORD@cache", &b"+OK\r\n"[..]),
+        ("redis+tls://:PASSWORD@127.0.0.1", &b"+OK\r\n"[..]),
+    ] {
+        let transcript = log_in(url, POSTGRES_STARTUP, from_server).await;
+        assert!(failure_of(&transcript).contains("sslmode=disable"), "{url}");
+        assert!(!contains(&transcript.to_server, PASSWORD), "{url}");
+    }
+}
+
+#[tokio::test]
+async fn a_server_gets_no_answer_for_a_method_that_the_url_excludes() {
+    let accepted = postgres_message(b'R', &[0; 4]);
+    let after = |challenge: &[u8]| [postgres_message(b'R', challenge), accepted.clone()].concat();
+    let servers = [accepted.clone(), after(b"\0\0\0\x03"), after(b"\0\0\0\x05salt")];
+    for (methods, expected) in [
+        ("scram-sha-256", [false, false, false]),
+        ("md5,none", [true, false, true]),
+        ("password", [false, true, false]),
+        ("!password,!none", [false, false, true]),
+    ] {
+        let url = format!("postgres://app:PASSWORD@127.0.0.1/?require_auth={methods}");
+        for (from_server, is_allowed) in servers.iter().zip(expected) {
+            let transcript = log_in(&url, POSTGRES_STARTUP, from_server).await;
+            assert_eq!(transcript.outcome.is_ok(), is_allowed, "{methods}");
+            assert_eq!(transcript.to_server.ends_with(b"user\0app\0\0"), !is_allowed || *from_server == accepted);
+        }
+    }
+}
+
+#[tokio::test]
 async fn lengths_and_message_counts_are_bounded() {
     let notices = postgres_message(b'N', b"\0").repeat(1000);
     for (url, from_client, from_server) in [
         (
-            "postgres://app:PASSWORD@10.0.0.1/",
+            "postgres://app:PASSWORD@127.0.0.1/",
             POSTGRES_STARTUP,
             &b"R\x7f\xff\xff\xff"[..],
         ),
         (
-            "postgres://app:PASSWORD@10.0.0.1/",
+            "postgres://app:PASSWORD@127.0.0.1/",
             POSTGRES_STARTUP,
             b"R\0\0\0\0",
         ),
         (
-            "postgres://app:PASSWORD@10.0.0.1/",
+            "postgres://app:PASSWORD@127.0.0.1/",
             POSTGRES_STARTUP,
             &notices,
         ),
-        ("mysql://app:PASSWORD@10.0.0.1/", b"", b"\xff\xff\xff\0"),
-        ("redis://:PASSWORD@cache", b"", &[b'-'; 5000]),
+        ("mysql://app:PASSWORD@127.0.0.1/", b"", b"\xff\xff\xff\0"),
+        ("redis://:PASSWORD@127.0.0.1", b"", &[b'-'; 5000]),
     ] {
         let transcript = log_in(url, from_client, from_server).await;
         assert!(failure_of(&transcript).contains("malformed"), "{url}");

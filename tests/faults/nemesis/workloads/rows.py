@@ -79,7 +79,7 @@ class Rows(Workload):
                 hosts = ["tcp://{HUB_ADDRESS}:{port}"]
                 {"safe = true" if cluster.options.safe_rows else 'unknown = "again"' if rule == "again" else ""}
                 [secrets.{rule.upper()}]
-                value = "postgres://{USER}:{PASSWORD}@{HUB_ADDRESS}:{port}/{DATABASE}"
+                value = "postgres://{USER}:{PASSWORD}@{HUB_ADDRESS}:{port}/{DATABASE}?sslmode=disable"
                 login = true
             """
 

@@ -55,6 +55,7 @@ pub(crate) struct Server {
     pub connections: IntGauge,
     pub oauth: OAuthCache,
     pub tokens: TokenRedactor,
+    credentials: TokenRedactor,
     calls: IntCounterVec,
     seconds: Histogram,
     failures: IntCounter,
@@ -82,6 +83,7 @@ impl Server {
             diagnostics: Mutex::default(),
             oauth: OAuthCache::default(),
             tokens: TokenRedactor::default(),
+            credentials: TokenRedactor::of(config.credentials()),
             config,
             host,
         }
@@ -112,13 +114,14 @@ impl Server {
         }
     }
 
-    /// Replaces this server's secrets and tokens with placeholders.
+    /// Replaces this server's secrets, tokens and other credentials with placeholders.
     pub fn redact(&self, bytes: Vec<u8>) -> Vec<u8> {
         let bytes = self.tokens.redact(&bytes).unwrap_or(bytes);
-        match self.host.secrets.redactor_for(&self.config.secret_names()) {
+        let bytes = match self.host.secrets.redactor_for(&self.config.secret_names()) {
             Some(redactor) => redactor.header(&bytes),
             None => bytes,
-        }
+        };
+        self.credentials.redact(&bytes).unwrap_or(bytes)
     }
 
     /// Makes text from the server fit for a message or a terminal: redacted, short and without control characters.

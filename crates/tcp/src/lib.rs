@@ -3,7 +3,7 @@
 //! Code belongs here if it handles a connection's bytes. `runs::run::connections` decides for whom connections are kept.
 //!
 //! * `target`: finds the server that code means, checks the rules and connects.
-//! * `link`: the tokio task that owns a socket; `tls`: handshakes on it.
+//! * `link`: the tokio task that owns a socket; `tls`: handshakes on it; `certificate`: their signatures.
 //! * `connection`: what the heap has seen of a link, and whether a write is unanswered.
 //! * `messages`: the farewells and heartbeats of clients, which are no writes.
 //! * `table`: the connections of one execution; `control`: its blocking calls; `relay`: its host calls.

@@ -37,7 +37,7 @@ use self::placeholder::names_in;
 pub use self::placeholder::placeholder;
 use self::replace::{Replacer, Stream};
 pub use self::tokens::TokenRedactor;
-pub use self::values::{Reason, SEARCHED_BYTES_MIN, SecretError};
+pub use self::values::{Reason, SecretError};
 use self::values::{Value, Values};
 use super::Failure;
 use super::policy::{Destination, Permit};
@@ -241,9 +241,7 @@ impl SecretsInner {
         for index in which {
             let value = &values[*index];
             for text in value.old.iter().chain([&value.now]) {
-                if text.reveal().len() >= SEARCHED_BYTES_MIN {
-                    pairs.extend(forms::all(text.reveal(), &self.placeholders[*index]));
-                }
+                pairs.extend(forms::all(text.reveal(), &self.placeholders[*index]));
             }
         }
         let replacer = Replacer::new(pairs).map(Arc::new);

@@ -232,7 +232,7 @@ fn rejects_invalid_header_value_without_revealing_it() {
 
 #[test]
 fn redacts_echoed_value() {
-    let short = secret("SHORT", "admin", &["api.test"]);
+    let short = secret("SHORT", "8-bytes!", &["api.test"]);
     let all = secrets(&[secret("TOKEN", VALUE, &["api.test"]), short]);
     let to = |url| Request::new("GET", url, &[]).to;
     assert!(all.redactor(&to("https://other.test")).is_none());
@@ -240,6 +240,7 @@ fn redacts_echoed_value() {
     let mut put_back = all
         .redactor(&to("http://api.test"))
         .expect("the host may receive the secret");
+    assert_eq!(put_back.header(b"8-bytes%21"), placeholder("SHORT").as_bytes());
     let location = format!(
         "https://other.test/?key={}&user=admin",
         forms::in_query(VALUE)

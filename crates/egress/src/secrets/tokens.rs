@@ -1,4 +1,4 @@
-//! Redacts credentials that the node obtains while it runs, such as OAuth tokens.
+//! Redacts credentials that are not configured as secrets: OAuth tokens, and those in an MCP server's settings.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -24,6 +24,15 @@ struct RecentTokens {
 }
 
 impl TokenRedactor {
+    /// A redactor for any number of values that never change. It skips those that could match ordinary text.
+    pub fn of(mut values: Vec<SecretText>) -> Self {
+        values.retain(|value| value.reveal().len() >= SEARCHED_BYTES_MIN);
+        Self(Mutex::new(RecentTokens {
+            newest_first: values,
+            replacer: None,
+        }))
+    }
+
     /// Adds a token, unless it is so short that it could match ordinary text.
     pub fn add(&self, token: &str) {
         if token.len() < SEARCHED_BYTES_MIN {

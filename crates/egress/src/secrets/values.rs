@@ -6,7 +6,7 @@ use std::io::{self, Read as _};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use common::config::{SecretConfig, SecretLocation, SecretSource, SecretText};
+use common::config::{SecretConfig, SecretSource, SecretText};
 
 use super::{DatabaseUrl, DatabaseUrlError};
 
@@ -15,7 +15,7 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum size of a value. A larger one is probably the wrong file.
 const VALUE_BYTES_MAX: usize = 8 << 10;
 /// Minimum length of a value that is redacted from responses. A shorter one could match ordinary text.
-pub const SEARCHED_BYTES_MIN: usize = 16;
+pub const SEARCHED_BYTES_MIN: usize = 8;
 /// Maximum number of previous values that are still redacted, because a response may arrive after a rotation.
 const PREVIOUS_VALUES_MAX: usize = 2;
 
@@ -49,10 +49,10 @@ pub enum Reason {
     /// The value exceeds the size limit.
     #[error("the value is longer than {VALUE_BYTES_MAX} bytes")]
     TooLong,
-    /// The value is allowed in request bodies, but is too short to be redacted from responses.
+    /// The value is too short to be redacted from responses.
     #[error(
-        "`in` includes \"body\", but the value is shorter than {SEARCHED_BYTES_MIN} bytes and could not be redacted \
-         from responses; use a longer value or remove \"body\""
+        "the value is shorter than {SEARCHED_BYTES_MIN} bytes and could not be redacted from responses; use a longer \
+         value, or pass one that is not secret to the code as `input`"
     )]
     TooShort,
     /// The value of a login is not a database's URL.
@@ -190,11 +190,10 @@ pub(super) fn read(secret: &SecretConfig) -> Result<SecretText, SecretError> {
     if bytes > VALUE_BYTES_MAX {
         return Err(error(Reason::TooLong));
     }
-    if bytes < SEARCHED_BYTES_MIN && secret.places.contains(&SecretLocation::Body) {
-        return Err(error(Reason::TooShort));
-    }
     if secret.is_login {
         DatabaseUrl::parse(text.reveal()).map_err(|cause| error(cause.into()))?;
+    } else if bytes < SEARCHED_BYTES_MIN {
+        return Err(error(Reason::TooShort));
     }
     Ok(text)
 }
@@ -212,8 +211,8 @@ mod tests {
         let missing = directory.path().join("missing");
         let table = [
             (
-                SecretSource::Value("itself".to_owned().into()),
-                Ok("itself"),
+                SecretSource::Value("the value itself".to_owned().into()),
+                Ok("the value itself"),
             ),
             (SecretSource::File(path), Ok("from a file")),
             (
@@ -256,29 +255,18 @@ mod tests {
     }
 
     #[test]
-    fn rejects_short_value_for_bodies() {
-        let places = vec![SecretLocation::Body];
-        let short = SecretConfig {
-            places: places.clone(),
-            ..secret("A", "fifteen-bytes-x", &["a.test"])
-        };
+    fn rejects_a_value_that_could_not_be_redacted() {
+        let short = secret("A", "7-bytes", &["a.test"]);
         let error = Values::new(&[short]).expect_err("too short").to_string();
-        assert!(
-            error.contains("16 bytes") && !error.contains("fifteen"),
-            "{error}"
-        );
-        let long = SecretConfig {
-            places,
-            ..secret("A", "sixteen-bytes-xy", &["a.test"])
-        };
-        assert!(Values::new(&[long]).is_ok());
+        assert!(error.contains("8 bytes") && !error.contains("7-bytes"), "{error}");
+        assert!(Values::new(&[secret("A", "8-bytes!", &["a.test"])]).is_ok());
     }
 
     #[test]
     fn reloads_file_and_keeps_last_good_value() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("token");
-        std::fs::write(&path, "one").expect("written");
+        std::fs::write(&path, "value one").expect("written");
         let source = SecretSource::File(path.clone());
         let values = Values::new(&[SecretConfig {
             source,
@@ -286,21 +274,24 @@ mod tests {
         }]);
         let values = values.expect("a value");
         let now = || values.known()[0].now.reveal().to_owned();
-        std::fs::write(&path, "two").expect("written");
-        assert_eq!(now(), "one");
+        std::fs::write(&path, "value two").expect("written");
+        assert_eq!(now(), "value one");
         values.reload();
-        assert_eq!(now(), "two");
-        assert_eq!(values.known()[0].old[0].reveal(), "one");
+        assert_eq!(now(), "value two");
+        assert_eq!(values.known()[0].old[0].reveal(), "value one");
+        std::fs::write(&path, "short").expect("written");
+        values.reload();
+        assert_eq!(now(), "value two");
         std::fs::remove_file(&path).expect("removed");
         values.reload();
-        assert_eq!(now(), "two");
+        assert_eq!(now(), "value two");
 
         // No explicit reload is needed once the last read is a second old.
-        std::fs::write(&path, "three").expect("written");
+        std::fs::write(&path, "value three").expect("written");
         let second_ago = Instant::now()
             .checked_sub(RELOAD_INTERVAL)
             .expect("the machine has been up for more than a second");
         *values.looked.lock().expect("the lock is not poisoned") = second_ago;
-        assert_eq!(values.current()[0].now.reveal(), "three");
+        assert_eq!(values.current()[0].now.reveal(), "value three");
     }
 }

@@ -1,6 +1,7 @@
 //! Settings for the tools of other MCP servers: the servers themselves, and the rules of the `[tools]` table.
 
 mod client_file;
+mod credentials;
 pub(super) mod entry;
 mod env_file;
 pub(super) mod error;
@@ -9,6 +10,7 @@ pub(super) mod pattern;
 pub(super) mod server;
 mod server_list;
 pub(super) mod server_table;
+pub(super) mod spelling;
 #[cfg(test)]
 mod tests;
 pub(super) mod variables;

@@ -496,7 +496,7 @@ fn optional_variable(
             "the environment variable {name} is not set, so it is not passed on"
         ));
     }
-    value.as_deref().map(Template::literal)
+    value.map(|value| Template::variable(name, &value))
 }
 
 fn check_timeout(

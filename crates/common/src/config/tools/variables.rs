@@ -24,7 +24,11 @@ const NESTED_VARIABLES_MAX: usize = 16;
 
 /// A setting that may contain credentials and references to secrets. `Debug` output hides the text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Template(Vec<Part>);
+pub struct Template {
+    parts: Vec<Part>,
+    /// The name and the value of each variable that the text contains.
+    variables: Vec<(String, SecretText)>,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
@@ -41,10 +45,29 @@ impl Template {
         template
     }
 
+    /// The value of a variable.
+    pub(super) fn variable(name: &str, value: &str) -> Self {
+        Self {
+            variables: vec![(name.to_owned(), value.to_owned().into())],
+            ..Self::literal(value)
+        }
+    }
+
+    fn of_part(part: Part) -> Self {
+        Self {
+            parts: vec![part],
+            variables: Vec::new(),
+        }
+    }
+
+    pub(super) fn variables(&self) -> &[(String, SecretText)] {
+        &self.variables
+    }
+
     /// The text, with each reference replaced by `secret(name)`.
     pub fn render(&self, secret: impl Fn(&str) -> SecretText) -> SecretText {
         let mut text = String::new();
-        for part in &self.0 {
+        for part in &self.parts {
             match part {
                 Part::Text(part) => text.push_str(part.reveal()),
                 Part::Secret(name) => text.push_str(secret(name).reveal()),
@@ -55,19 +78,19 @@ impl Template {
     }
 
     pub(super) fn secret_names(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().filter_map(|part| match part {
+        self.parts.iter().filter_map(|part| match part {
             Part::Text(_) | Part::PrivateDirectory => None,
             Part::Secret(name) => Some(name.as_str()),
         })
     }
 
     pub(super) fn uses_private_directory(&self) -> bool {
-        self.0.contains(&Part::PrivateDirectory)
+        self.parts.contains(&Part::PrivateDirectory)
     }
 
     pub(super) fn set_private_directory(&mut self, path: &str) {
         for part in self
-            .0
+            .parts
             .iter_mut()
             .filter(|part| **part == Part::PrivateDirectory)
         {
@@ -76,17 +99,18 @@ impl Template {
     }
 
     fn push_text(&mut self, text: &str) {
-        match self.0.last_mut() {
+        match self.parts.last_mut() {
             Some(Part::Text(last)) => *last = format!("{}{text}", last.reveal()).into(),
-            _ => self.0.push(Part::Text(text.to_owned().into())),
+            _ => self.parts.push(Part::Text(text.to_owned().into())),
         }
     }
 
     fn append(&mut self, other: Self) {
-        for part in other.0 {
+        self.variables.extend(other.variables);
+        for part in other.parts {
             match part {
                 Part::Text(text) => self.push_text(text.reveal()),
-                Part::Secret(_) | Part::PrivateDirectory => self.0.push(part),
+                Part::Secret(_) | Part::PrivateDirectory => self.parts.push(part),
             }
         }
     }
@@ -152,7 +176,7 @@ impl Variables<'_> {
     /// Expands a value that may be a path on this machine, alone or as in `--root=~/notes`.
     pub fn expand_with_home(&self, text: &str) -> Result<Template, ServerProblem> {
         let mut template = self.expand(text)?;
-        if let Some(Part::Text(start)) = template.0.first_mut() {
+        if let Some(Part::Text(start)) = template.parts.first_mut() {
             let expanded = self.expand_home(start.reveal()).or_else(|| {
                 let (option, value) = start.reveal().split_once('=')?;
                 let path = self.expand_home(value)?;
@@ -195,10 +219,14 @@ impl Variables<'_> {
 
     fn lookup(&self, name: &str) -> Result<Template, ServerProblem> {
         self.require(name)
-            .map(|value| Template::literal(&value))
+            .map(|value| Template::variable(name, &value))
             .or_else(|unset| {
                 let own = self.entry_env.iter().rfind(|(key, _)| key == name);
-                own.map(|(_, value)| value.clone()).ok_or(unset)
+                let mut template = own.map(|(_, value)| value.clone()).ok_or(unset)?;
+                if let [Part::Text(value)] = &template.parts[..] {
+                    template.variables.push((name.to_owned(), value.clone()));
+                }
+                Ok(template)
             })
     }
 
@@ -206,7 +234,7 @@ impl Variables<'_> {
         let input = self.input_defaults.iter().rfind(|(name, _)| name == id);
         let (_, default) = input.ok_or_else(|| ServerProblem::Input { id: id.to_owned() })?;
         if !default.reveal().contains("${") {
-            return Ok(Template::literal(default.reveal()));
+            return Ok(Template::variable(id, default.reveal()));
         }
         // A default cannot refer to an input, which rules out cycles.
         let variables = Variables {
@@ -220,7 +248,7 @@ impl Variables<'_> {
         if let Some(name) = variable.strip_prefix("secret:") {
             let name = name.to_owned();
             return match self.secrets.contains(&name.as_str()) {
-                true => Ok(Template(vec![Part::Secret(name)])),
+                true => Ok(Template::of_part(Part::Secret(name))),
                 false => Err(ServerProblem::UnknownSecret { name }),
             };
         }
@@ -236,7 +264,7 @@ impl Variables<'_> {
             });
         }
         let text = match variable {
-            "privateDirectory" => return Ok(Template(vec![Part::PrivateDirectory])),
+            "privateDirectory" => return Ok(Template::of_part(Part::PrivateDirectory)),
             "workspaceFolder" => self.workspace.display().to_string(),
             _ if WORKSPACE_ALIASES.contains(&variable) => {
                 (self.environment)(variable).unwrap_or_else(|| self.workspace.display().to_string())
@@ -253,7 +281,7 @@ impl Variables<'_> {
                     Some((name, default)) => {
                         let value = (self.environment)(name).filter(|value| !value.is_empty());
                         match value {
-                            Some(value) => value,
+                            Some(value) => return Ok(Template::variable(name, &value)),
                             None if default.contains("${") => return self.expand(default),
                             None => default.to_owned(),
                         }

@@ -189,6 +189,10 @@ fn serve(mut args: ServeArgs, port_is_anybodys: bool) -> ExitCode {
                 return Exit::CouldNotRun;
             }
         };
+        if let Some((name, meant)) = environment::misspelled_protection() {
+            eprintln!("mcp-v8: the environment variable {name} is unknown: rename it to {meant}, or unset it");
+            return Exit::Usage;
+        }
         environment::warn_of_unknown_variables();
         if port_is_ignored {
             tracing::warn!(

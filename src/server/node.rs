@@ -310,7 +310,6 @@ fn log_startup(config: &Config, workers: &Workers) {
     for warning in &config.tools.warnings {
         tracing::warn!("{warning}");
     }
-    warn_of_literal_asterisks(config);
     warn_of_memory_risks(config);
     for hazard in hazards() {
         tracing::warn!(
@@ -319,19 +318,6 @@ fn log_startup(config: &Config, workers: &Workers) {
             "{}",
             hazard.effect
         );
-    }
-}
-
-/// An approval rule for `/pay*` would silently guard nothing. Earlier releases accept it, so it is not an error.
-fn warn_of_literal_asterisks(config: &Config) {
-    for rule in &config.net.rules {
-        for path in rule.paths.iter().filter(|path| path.contains('*')) {
-            tracing::warn!(
-                rule = rule.name,
-                path,
-                "`paths` has no wildcards, so this entry matches only a literal `*`; write the prefix without it"
-            );
-        }
     }
 }
 

@@ -111,6 +111,7 @@ impl Connection {
     pub async fn list_tools(&self) -> Result<Catalog, String> {
         self.events.is_list_stale.store(false, Ordering::Relaxed);
         let (mut tools, mut cursor, mut bytes) = (Vec::new(), None, 0);
+        let mut names = Vec::new();
         for _ in 0..PAGES_MAX {
             let request = PaginatedRequestParams::default().with_cursor(cursor);
             let page = match self.peer.list_tools(Some(request)).await {
@@ -125,6 +126,7 @@ impl Connection {
             bytes += json.len();
             let listed: Vec<rmcp::model::Tool> = serde_json::from_slice(&self.server.redact(json))
                 .map_err(|error| format!("its tool list is not valid: {error}"))?;
+            names.extend(listed.iter().map(|tool| tool.name.to_string()));
             let offered = listed.into_iter().map(Tool::from);
             tools.extend(offered.filter(|tool| self.server.config.offers(&tool.name)));
             if tools.len() > TOOLS_MAX || bytes > LIST_BYTES_MAX {
@@ -134,6 +136,8 @@ impl Connection {
             }
             cursor = page.next_cursor.filter(|cursor| !cursor.is_empty());
             if cursor.is_none() {
+                let checked = self.server.config.check_restrictions(&self.server.host.approve, &names);
+                checked.map_err(|problem| problem.to_string())?;
                 let ambiguous =
                     crate::index::names::ambiguous(tools.iter().map(|tool| tool.name.as_str()));
                 tools.retain(|tool| {

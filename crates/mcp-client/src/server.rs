@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use common::config::{SecretText, ServerConfig, Template, ToolLimits};
+use common::config::{SecretText, ServerConfig, Template, ToolLimits, ToolPattern};
 use common::net::http_client::HttpClient;
 use egress::secrets::{Secrets, TokenRedactor};
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge};
@@ -24,6 +24,7 @@ const EXCERPT_CHARS_MAX: usize = 1000;
 /// The parts of the node that connections use.
 pub(crate) struct Host {
     pub limits: ToolLimits,
+    pub approve: Vec<ToolPattern>,
     pub secrets: Arc<Secrets>,
     pub http: HttpClient,
     /// Unset in `mcp-v8 exec`, which has no replicated state.

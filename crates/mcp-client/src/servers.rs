@@ -50,6 +50,7 @@ impl McpServers {
         let roots = roots.transpose()?.unwrap_or_default();
         let host = Arc::new(Host {
             limits: config.tools.limits,
+            approve: config.tools.approve.clone(),
             secrets: Arc::clone(egress.secrets()),
             http: HttpClient::new(Proxies::from_environment(), roots),
             logins: OnceLock::new(),

@@ -84,6 +84,40 @@ async fn process_gets_a_bare_environment_and_its_secrets_are_redacted() {
 }
 
 #[tokio::test]
+async fn credentials_in_the_settings_are_redacted() {
+    let setup = Setup::new();
+    let variables = setup.path("variables");
+    std::fs::write(&variables, "API_TOKEN=twelve-bytes\n").expect("written");
+    let settings = [
+        format!("env-file = {variables:?}\nenv.TOKEN = '${{API_TOKEN}}'"),
+        "env.TOKEN = 'twelve-bytes'".to_owned(),
+        "env.TOKEN = '${secret:KEY}'\n[secrets.KEY]\nvalue = 'twelve-bytes'".to_owned(),
+    ];
+    for keys in settings {
+        let client = setup.client(&(setup.table("s", &[]) + &keys));
+        assert_mentions(&client.ok("s.whoami").await["env"]["TOKEN"], "mcpv8_");
+        wait_until("stderr is read", async || !client.status("s").stderr.is_empty()).await;
+        assert_mentions(&client.status("s").stderr[0], "environment: mcpv8_");
+        client.servers.close().await;
+    }
+}
+
+#[tokio::test]
+async fn a_server_is_unusable_while_a_restriction_misspells_its_tool() {
+    let setup = Setup::new();
+    let table = setup.table("s", &[]);
+    for keys in ["[tools]\napprove = ['s.delte_*']", "exclude-tools = ['deleteItem']"] {
+        let client = setup.client(&format!("{table}{keys}"));
+        assert_mentions(&client.error("s.delete_item").await, "resembles \"delete_item\"");
+        client.servers.close().await;
+    }
+    assert_eq!(setup.events("s", "call").len(), 0);
+    let client = setup.client(&format!("{table}[tools]\napprove = ['s.publish_*']"));
+    assert!(client.has_tool("s", "delete_item").await);
+    client.servers.close().await;
+}
+
+#[tokio::test]
 async fn evicts_only_unused_connections_at_the_limit() {
     let setup = Setup::new();
     let ada = setup.client(&format!(

@@ -119,6 +119,14 @@ async fn script_uses_secret_without_seeing_it() {
         sent() == "Bearer another-value-9876543210"
     })
     .await;
+    fs::write(&secret, "8-bytes!").expect("written");
+    node.signal(Signal::HUP);
+    wait_until("the shortest value", async || {
+        let reply = completed(&node, ask(web.url("/short"))).await;
+        assert!(!reply.to_string().contains("8-bytes!"), "{reply}");
+        sent() == "Bearer 8-bytes!"
+    })
+    .await;
     node.signal(Signal::TERM);
     let (_, log) = node.wait_for_exit().await;
     assert!(!log.contains(value), "the secret was logged");

@@ -178,6 +178,17 @@ pub enum Error {
     /// An invalid `[agents]` table.
     #[error(transparent)]
     Agents(#[from] super::AgentsError),
+    /// A key of `[agents.readers]` misses the project that it was probably written for.
+    #[error(
+        "[agents.readers] restricts {name:?}, which is no project but resembles {project:?}: correct the name, or list \
+         that project too"
+    )]
+    MisspelledProject {
+        /// The key.
+        name: String,
+        /// The project.
+        project: String,
+    },
     /// An invalid `[history]` table.
     #[error(transparent)]
     History(#[from] super::HistoryError),

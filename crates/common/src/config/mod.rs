@@ -109,6 +109,7 @@ pub use tools::error::{ServerProblem, ToolsError};
 pub use tools::oauth::{OAuthGrant, OAuthSettings, SigningAlgorithm};
 pub use tools::pattern::ToolPattern;
 pub use tools::server::{HttpServer, ServerConfig, ServerSharing, ServerTransport, StdioServer};
+pub use tools::spelling::resembles;
 pub use tools::variables::Template;
 pub use tools::{Approver, SafeTools, ToolLimits, ToolsConfig};
 pub use traces::TracesConfig;

@@ -68,6 +68,28 @@ pub enum NetError {
         /// The invalid path.
         path: String,
     },
+    /// A path is written as a pattern, which would match nothing.
+    #[error(
+        "`paths` of {table} contains {path:?}, but has no wildcards or parameters: write the whole segments before \
+         them, which cover every path below"
+    )]
+    PathPattern {
+        /// The table.
+        table: String,
+        /// The invalid path.
+        path: String,
+    },
+    /// An approval rule would guard a method that no service has.
+    #[error(
+        "`methods` of {table} contains the unknown method {method:?}, so the rule would guard nothing: correct it, or \
+         remove `methods` to guard all of them"
+    )]
+    UnknownMethod {
+        /// The table.
+        table: String,
+        /// The method.
+        method: String,
+    },
     /// A method is malformed.
     #[error(
         "`methods` of {table} contains {method:?}: use an HTTP method such as GET or POST, or WEBSOCKET"

@@ -16,6 +16,9 @@ use crate::config::{
 const NAME_BYTES_MAX: usize = 64;
 /// Maximum length of a label in a host name.
 const LOGIN_NAME_BYTES_MAX: usize = 63;
+/// The methods of HTTP, WebDAV and caches, which an approval rule may list.
+const KNOWN_METHODS: &str = "GET HEAD POST PUT PATCH DELETE OPTIONS TRACE CONNECT QUERY WEBSOCKET ACL COPY LINK LOCK \
+    MERGE MKCALENDAR MKCOL MOVE PROPFIND PROPPATCH REPORT SEARCH UNLINK UNLOCK BAN PURGE";
 
 /// A `[net.NAME]` table, which defines a network rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -27,7 +30,7 @@ pub struct NetTable {
     ports: Vec<u16>,
     /// The allowed HTTP methods. `WEBSOCKET` allows opening a WebSocket. Default: all.
     methods: Vec<String>,
-    /// The allowed path prefixes, matched by whole segments. Default: all.
+    /// The allowed path prefixes, matched by whole segments, without wildcards. Default: all.
     paths: Vec<String>,
     /// Whether the names in `hosts` may resolve to addresses that are not public.
     private: bool,
@@ -121,6 +124,12 @@ impl NetTable {
                     path: path.clone(),
                 });
             }
+            if is_pattern(path) {
+                return Err(NetError::PathPattern {
+                    table: table(),
+                    path: path.clone(),
+                });
+            }
         }
         let is_method = |method: &&String| {
             let fits = |byte: u8| byte.is_ascii_alphabetic() || byte == b'-';
@@ -128,6 +137,15 @@ impl NetTable {
         };
         if let Some(method) = self.methods.iter().find(|method| !is_method(method)) {
             return Err(NetError::Method {
+                table: table(),
+                method: method.clone(),
+            });
+        }
+        let is_known = |method: &str| KNOWN_METHODS.split(' ').any(|known| known.eq_ignore_ascii_case(method));
+        if self.approve
+            && let Some(method) = self.methods.iter().find(|method| !is_known(method))
+        {
+            return Err(NetError::UnknownMethod {
                 table: table(),
                 method: method.clone(),
             });
@@ -252,6 +270,11 @@ pub(in crate::config) fn secrets(
     }
     let secrets = tables.iter().map(|(name, table)| table.secret(name));
     secrets.collect()
+}
+
+/// Whether a path has the wildcards or parameters of globs, routers or regular expressions.
+fn is_pattern(path: &str) -> bool {
+    path.contains(['*', '{', '<', '[', '|', '\\']) || path.contains("/:") || path.contains(".+") || path.ends_with('$')
 }
 
 /// The first key that a table sets.

@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 
 use super::error::ServerProblem;
 use super::server_table::ServerTable;
+use super::spelling::resembles;
 use crate::config::sources::unknown_key;
 use crate::util::lenient::Lenient;
 
@@ -32,6 +33,22 @@ const CODEX_KEYS: [&str; 8] = [
     "required",
     "supports_parallel_tool_calls",
     "tools",
+];
+/// Names that restrict a server in other clients, or misspell one that does so here, each with the key to use.
+const RESTRICTING_KEYS: [(&str, &str); 13] = [
+    ("include-tools", "include-tools"),
+    ("enabled-tools", "include-tools"),
+    ("allowed-tools", "include-tools"),
+    ("exclude-tools", "exclude-tools"),
+    ("disabled-tools", "exclude-tools"),
+    ("disallowed-tools", "exclude-tools"),
+    ("blocked-tools", "exclude-tools"),
+    ("denied-tools", "exclude-tools"),
+    ("roles", "roles"),
+    ("owners", "owners"),
+    ("roots", "roots"),
+    ("enabled", "enabled"),
+    ("disabled", "disabled"),
 ];
 /// Keys that only Cline and its forks write.
 const CLINE_KEYS: [&str; 3] = ["alwaysAllow", "autoApprove", "transportType"];
@@ -83,6 +100,7 @@ impl ServerEntry {
             if INTERFACE_KEYS.contains(&key.as_str()) {
                 continue;
             }
+            let remedy = restriction_remedy(&key, &value);
             known.insert(key.clone(), value);
             // Converting after each key attributes an error to that key.
             let message = match Lenient::<ServerTable>::deserialize(Value::Object(known.clone())) {
@@ -101,6 +119,9 @@ impl ServerEntry {
                     .unwrap_or_else(|| "see `mcp-v8 docs configuration` for the keys".to_owned());
                 return Err(ServerProblem::UnknownKey { key, advice });
             }
+            if let Some(remedy) = remedy {
+                return Err(ServerProblem::IgnoredRestriction { key, remedy });
+            }
             warnings.push(format!("ignoring the unsupported key {key:?}"));
             known.remove(&key);
         }
@@ -114,6 +135,23 @@ impl ServerEntry {
         }
         Ok(table)
     }
+}
+
+/// What to write instead of an unsupported key, if ignoring it would let code do more than the entry allows.
+fn restriction_remedy(key: &str, value: &Value) -> Option<String> {
+    let needs_approval = match (key, value) {
+        ("default_tools_approval_mode", _) => value == "prompt",
+        ("tools", Value::Object(tools)) => tools.values().any(|tool| tool["approval_mode"] == "prompt"),
+        _ => false,
+    };
+    if needs_approval {
+        return Some("use `approve` in [tools] instead".to_owned());
+    }
+    if key == "sandboxEnabled" && value.as_bool() == Some(true) {
+        return Some("remove it, and start the server in a container".to_owned());
+    }
+    let (_, instead) = RESTRICTING_KEYS.iter().find(|(name, _)| resembles(key, name))?;
+    Some(format!("use `{instead}` instead"))
 }
 
 /// The end of a message from serde, whose start quotes the offending value, which may be a credential.
@@ -148,6 +186,12 @@ fn normalize(entry: &mut Map<String, Value>) {
         if entry.contains_key(preferred) {
             entry.remove(other);
         }
+    }
+    // Copilot lists the tools to offer in `tools`.
+    if entry.get("tools").is_some_and(Value::is_array)
+        && let Some(tools) = entry.remove("tools")
+    {
+        entry.entry("includeTools").or_insert(tools);
     }
     normalize_opencode(entry);
     // Codex also accepts `{ name = "NAME", source = "local" }`.

@@ -31,6 +31,17 @@ pub enum ToolsError {
         /// The pattern.
         pattern: String,
     },
+    /// A pattern of `approve` would guard nothing.
+    #[error(
+        "`approve` in [tools] has the pattern {pattern:?}, which matches none of {servers}: correct it, or, if only \
+         other nodes have that server, add its [mcp_servers.NAME] table with `enabled = false`"
+    )]
+    UnknownServer {
+        /// The pattern.
+        pattern: String,
+        /// The names that a pattern can match.
+        servers: String,
+    },
     /// `safe` is an unknown keyword.
     #[error("`safe` in [tools] must be \"hints\" or a list, such as [\"github.search_*\"]")]
     Safe,
@@ -161,6 +172,27 @@ pub enum ServerProblem {
         path: PathBuf,
         /// The cause.
         reason: String,
+    },
+    /// A key that the node does not support would restrict the server.
+    #[error("`{key}` would restrict the server, but has no effect here: {remedy}")]
+    IgnoredRestriction {
+        /// The key.
+        key: String,
+        /// What to write instead.
+        remedy: String,
+    },
+    /// A restriction misses the tool that it was probably written for.
+    #[error(
+        "`{key}` has the pattern {pattern:?}, which matches none of the server's tools but resembles {tool:?}: correct \
+         or remove the pattern, or list that tool too"
+    )]
+    MisspelledTool {
+        /// The key that has the pattern.
+        key: &'static str,
+        /// The pattern for the tool's name.
+        pattern: String,
+        /// The tool.
+        tool: String,
     },
     /// `shared` and `per` contradict each other.
     #[error("`shared = true` cannot be combined with `per`: remove one")]

@@ -177,10 +177,10 @@ impl ToolsConfig {
     fn from_table(table: &ToolsTable, list: ServerList) -> Result<Self, ToolsError> {
         let ServerList {
             servers,
+            names,
             mut warnings,
             secret_names,
         } = list;
-        // Nodes may share their rules and have different servers, so a pattern without a server is not an error.
         let mut patterns = |key: &'static str, texts: &[String]| {
             let mut patterns = Vec::new();
             for text in texts {
@@ -188,9 +188,16 @@ impl ToolsConfig {
                     key,
                     pattern: text.clone(),
                 })?;
-                let is_for_clients =
-                    key == "approve" && text.split('.').next() == Some(Self::CLIENT);
-                if !is_for_clients && !servers.iter().any(|it| pattern.matches_server(&it.name)) {
+                let is_for_clients = key == "approve" && pattern.matches_server(Self::CLIENT);
+                if !is_for_clients && !names.iter().any(|name| pattern.matches_server(name)) {
+                    // Without servers, a pattern can miss only the tools of clients. An unused `safe` permits nothing.
+                    if key == "approve" && (!servers.is_empty() || pattern.resembles_server(Self::CLIENT)) {
+                        let servers: Vec<_> = names.iter().map(String::as_str).chain([Self::CLIENT]).collect();
+                        return Err(ToolsError::UnknownServer {
+                            pattern: text.clone(),
+                            servers: servers.join(", "),
+                        });
+                    }
                     warnings.push(format!(
                         "`{key}` in [tools] has the pattern {text:?}, which matches no MCP server of this node"
                     ));

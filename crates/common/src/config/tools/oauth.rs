@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 use super::error::ServerProblem;
 use super::http_url;
 use super::server_table::invalid;
+use super::spelling::resembles;
 use super::variables::{Template, Variables};
 use crate::config::SecretText;
 use crate::config::sources::unknown_key;
@@ -106,7 +107,7 @@ pub(super) struct OAuthTable {
     signing_algorithm: Option<SigningAlgorithm>,
     /// The HTTPS URL of your client ID metadata document, for providers that accept one.
     client_metadata_url: Option<String>,
-    /// The only authorization server to accept, as its metadata spells it. Default: the one that the server names.
+    /// The only authorization server to accept, as its metadata spells it. Required with `client-secret` or `private-key`. Default: the one that the server names.
     issuer: Option<String>,
     /// The scopes to request. Default: those that the server names.
     #[serde(alias = "scope")]
@@ -148,6 +149,12 @@ impl OAuthTable {
             match converted.map_err(|error| error.to_string()) {
                 Ok(Lenient(converted)) => table = converted,
                 Err(message) if unknown_key::key_and_advice(&message).is_some() => {
+                    if resembles(key, "issuer") {
+                        return Err(ServerProblem::IgnoredRestriction {
+                            key: format!("oauth.{key}"),
+                            remedy: "use `issuer` instead".to_owned(),
+                        });
+                    }
                     warnings.push(format!("ignoring the unsupported key {key:?} of `oauth`"));
                     known.remove(key);
                 }
@@ -221,6 +228,10 @@ impl OAuthTable {
             }
             _ if (has_secret || has_key) && settings.client_id.is_none() => {
                 "`client-id` is missing"
+            }
+            _ if (has_secret || has_key) && settings.issuer.is_none() => {
+                "set `issuer` to the URL of the provider at which the client is registered, so that the MCP server \
+                 cannot choose who gets the client's credentials"
             }
             _ => return Ok(Some(settings)),
         };

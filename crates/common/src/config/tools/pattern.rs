@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use super::spelling::resembles;
+
 /// Selects tools by server and tool name. `*` matches any text, and a pattern without a dot selects whole servers.
 ///
 /// Code may write a hyphen in a name as an underscore, so a pattern treats the two as equal.
@@ -35,6 +37,14 @@ impl ToolPattern {
     /// Whether the pattern can select tools of this server.
     pub fn matches_server(&self, server: &str) -> bool {
         glob_matches(&self.server, server)
+    }
+
+    pub(super) fn resembles_server(&self, server: &str) -> bool {
+        resembles(&self.server, server)
+    }
+
+    pub(super) fn tool_glob(&self) -> &str {
+        &self.tool
     }
 }
 

@@ -5,10 +5,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::error::ServerProblem;
 use super::oauth::OAuthSettings;
-use super::pattern::{glob_matches, glob_matches_exactly};
+use super::pattern::{ToolPattern, glob_matches, glob_matches_exactly};
+use super::spelling::resembles;
 use super::variables::Template;
 use crate::caller::{Owner, Role};
+
+const QUOTED_NAME_BYTES_MAX: usize = 128;
 
 /// An MCP server whose tools code may call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,6 +139,30 @@ impl ServerConfig {
     pub fn offers(&self, tool: &str) -> bool {
         let any_matches = |globs: &[String]| globs.iter().any(|glob| glob_matches(glob, tool));
         self.include_tools.as_deref().is_none_or(any_matches) && !any_matches(&self.exclude_tools)
+    }
+
+    /// Checks `approve` and the exclude list against the names of all tools that the server lists. A pattern may match
+    /// none, because a server can add tools later.
+    ///
+    /// # Errors
+    /// Such a pattern resembles a tool that code could call freely.
+    pub fn check_restrictions(&self, approve: &[ToolPattern], tools: &[String]) -> Result<(), ServerProblem> {
+        let approved = approve.iter().filter(|pattern| pattern.matches_server(&self.name));
+        let approved = approved.map(|pattern| ("approve", pattern.tool_glob()));
+        let excluded = self.exclude_tools.iter().map(|glob| ("exclude-tools", glob.as_str()));
+        let is_free = |tool: &str| self.offers(tool) && !approve.iter().any(|pattern| pattern.matches(&self.name, tool));
+        for (key, glob) in approved.chain(excluded) {
+            if !tools.iter().any(|tool| glob_matches(glob, tool))
+                && let Some(tool) = tools.iter().find(|tool| is_free(tool) && resembles(glob, tool))
+            {
+                return Err(ServerProblem::MisspelledTool {
+                    key,
+                    pattern: glob.to_owned(),
+                    tool: crate::util::shorten::ellipsize_bytes(tool, QUOTED_NAME_BYTES_MAX),
+                });
+            }
+        }
+        Ok(())
     }
 
     /// Whether a tool passes the include list as it is spelled.

@@ -5,6 +5,7 @@ use super::entry::{Origin, ServerEntry};
 use super::error::{ServerProblem, ToolsError};
 use super::pattern::normalize;
 use super::server::ServerConfig;
+use super::server_table::name_in_code;
 use super::variables::Variables;
 use crate::config::Settings;
 
@@ -13,6 +14,8 @@ use crate::config::Settings;
 pub(super) struct ServerList {
     /// The enabled servers, sorted by name.
     pub servers: Vec<ServerConfig>,
+    /// The names of all entries, even disabled and skipped ones.
+    pub names: Vec<String>,
     pub warnings: Vec<String>,
     /// The secrets that any entry refers to, even a skipped one.
     pub secret_names: Vec<String>,
@@ -59,6 +62,7 @@ impl ServerList {
             entry.mentions_secret(secret) || variables.inputs_mention_secret(secret)
         });
         self.secret_names.extend(secrets.map(str::to_owned));
+        self.names.push(name_in_code(name));
         let mut warnings = Vec::new();
         let table = entry.table(origin, &mut warnings)?;
         if table.is_disabled() || (origin == Origin::ClientFile && table.is_this_program()) {

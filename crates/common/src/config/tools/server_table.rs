@@ -126,9 +126,9 @@ enum Per {
     Session,
 }
 
-/// Whether a server's name may contain this character.
-fn is_name_character(letter: char) -> bool {
-    letter.is_ascii_alphanumeric() || letter == '_' || letter == '-'
+/// Replaces the characters that a server's name cannot contain.
+pub(super) fn name_in_code(name: &str) -> String {
+    name.replace(|letter: char| !letter.is_ascii_alphanumeric() && letter != '-', "_")
 }
 
 pub(super) fn invalid(key: &str, expected: impl ToString) -> ServerProblem {
@@ -161,7 +161,7 @@ impl ServerTable {
         variables: &Variables<'_>,
         warnings: &mut Vec<String>,
     ) -> Result<ServerConfig, ServerProblem> {
-        let name = name.replace(|letter| !is_name_character(letter), "_");
+        let name = name_in_code(name);
         if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
             return Err(ServerProblem::Name);
         }
@@ -368,7 +368,8 @@ impl ServerTable {
             return Err(ServerProblem::WrongTransport { key, transport });
         }
         if !self.roots.is_empty() {
-            warnings.push("ignoring `roots`, which applies only to stdio servers".to_owned());
+            let (key, transport) = ("roots", "HTTP");
+            return Err(ServerProblem::WrongTransport { key, transport });
         }
         // Here the environment only supplies variables. If one is needed and missing, its expansion fails.
         let env = self.environment(variables, warnings).unwrap_or_default();

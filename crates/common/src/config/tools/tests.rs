@@ -210,6 +210,14 @@ fn errors_name_the_remedy_and_no_value() {
             r#"{"url": "http://a.test", "oauth": {"grant": "client_credentials"}}"#,
             "either `client-secret`",
         ),
+        (r#"{"url": "http://a.test", "oauth": {"clientId": "a", "clientSecret": "hunter2"}}"#, "set `issuer`"),
+        (r#"{"url": "http://a.test", "oauth": {"isuer": "http://b.test"}}"#, "use `issuer`"),
+        (r#"{"url": "http://a.test", "roots": ["/a"]}"#, "`roots` does not apply"),
+        (r#"{"command": "a", "excludeTool": ["a"]}"#, "use `exclude-tools`"),
+        (r#"{"command": "a", "allowedTools": ["a"]}"#, "use `include-tools`"),
+        (r#"{"command": "a", "owner": ["a"]}"#, "use `owners`"),
+        (r#"{"command": "a", "tools": {"a": {"approval_mode": "prompt"}}}"#, "use `approve`"),
+        (r#"{"command": "a", "sandboxEnabled": true}"#, "container"),
         (r#"{"url": "ws://a.test/hunter2"}"#, "https:// URL"),
         (r#"{"url": "http://a:hunter2@a.test"}"#, "`headers` instead"),
         (
@@ -244,11 +252,29 @@ fn errors_name_the_remedy_and_no_value() {
 }
 
 #[test]
-fn warns_of_unknown_keys_and_unused_patterns() {
+fn warns_of_unknown_keys_and_unused_permissions() {
     let json = r#"{"mcpServers": {"a": {"command": "a", "oauth": {}}}}"#;
-    let warnings = load("[tools]\napprove = ['b.*']", json).unwrap().warnings;
+    let warnings = load("[tools]\nsafe = ['b.*']", json).unwrap().warnings;
     assert_eq!(warnings.len(), 2, "{warnings:?}");
     assert!(warnings[0].contains("oauth") && warnings[1].contains("b.*"));
+}
+
+#[test]
+fn an_approval_pattern_needs_its_server() {
+    let servers = r#"{"mcpServers": {"git.hub": {"command": "a"}, "off": {"enabled": false}, "skipped": {}}}"#;
+    for (pattern, json, is_valid) in [
+        ("git_hub.*", servers, true),
+        ("off.*", servers, true),
+        ("skipped.*", servers, true),
+        ("client.pay", servers, true),
+        ("git_hb.*", servers, false),
+        ("delete_*", servers, false),
+        ("github.*", "", true),
+        ("clients.pay", "", false),
+    ] {
+        let config = load(&format!("[tools]\napprove = ['{pattern}']"), json);
+        assert_eq!(config.is_ok(), is_valid, "{pattern}: {config:?}");
+    }
 }
 
 #[test]

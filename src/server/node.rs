@@ -121,11 +121,11 @@ impl Node {
         let webhooks = [
             services
                 .approvals
-                .start_webhook(&services.egress)
+                .start_webhook(&services.egress, &services.webhook_failures)
                 .context("can't use the webhook in [tools]")?,
             services
                 .agents
-                .start_webhook(&services.egress)
+                .start_webhook(&services.egress, &services.webhook_failures)
                 .context("can't use the webhook in [agents]")?,
         ];
         let history = services.config.sessions.history;

@@ -350,13 +350,8 @@ impl LoopHost {
         command.notifies = self.agents.queues_notification(&summary);
         let (agents, caller) = (self.agents.clone(), self.caller.clone());
         if command.state() != AgentState::Running {
-            // This checkpoint makes the runner drop the attempt, so the webhook cannot be called from there.
-            let committed = erased::spawn(async move {
-                let proposed = agents.propose_checkpoint(&caller, &command).await;
-                // A repeated proposal is refused if the first one has ended the attempt.
-                agents.announce(&command).await;
-                proposed
-            });
+            // This checkpoint makes the runner drop the attempt, which must not interrupt the proposal.
+            let committed = erased::spawn(async move { agents.propose_checkpoint(&caller, &command).await });
             committed.await.map_err(|_| Error::TaskOver)??;
             self.is_over = true;
             return Ok(());

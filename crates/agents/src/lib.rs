@@ -82,7 +82,6 @@ pub use self::error::Error;
 use self::follow::DeltaChannels;
 pub use self::forks::AgentForks;
 pub use self::git::{ConflictHandling, RefreshedWorkspace};
-use self::notify::LocalEvents;
 pub use self::record::has_finished;
 use self::running_call::RunningCall;
 pub use self::types::*;
@@ -117,7 +116,6 @@ struct Inner {
     parts: AgentParts,
     projects: Projects,
     models: Models,
-    local_events: LocalEvents,
     /// One permit for each loop that may run on this node.
     loops: FairSemaphore,
     deltas: DeltaChannels,
@@ -156,7 +154,6 @@ impl Agents {
     /// Creates the service. Fails if the configuration of the models is unusable.
     pub fn new(config: Arc<Config>, parts: AgentParts) -> io::Result<Self> {
         Ok(Self(Arc::new(Inner {
-            local_events: LocalEvents::default(),
             projects: Projects::new(&config, parts.files.clone()),
             models: Models::new(&config.models, &config.net).map_err(io::Error::other)?,
             loops: FairSemaphore::new(config.agents.running_max as usize),

@@ -10,7 +10,6 @@
 use std::error::Error as StdError;
 use std::time::Duration;
 
-use agents::Agents;
 use base::erased::boxed;
 use cluster::proto::ErasureTarget;
 use runs::client_calls::ClientCalls;
@@ -47,7 +46,6 @@ pub struct CacheEraser {
     client_calls: ClientCalls,
     sessions: Option<Sessions>,
     tools: Tools,
-    agents: Agents,
 }
 
 impl CacheEraser {
@@ -56,14 +54,12 @@ impl CacheEraser {
         executions: &Executions,
         sessions: Option<Sessions>,
         tools: Tools,
-        agents: Agents,
     ) -> Self {
         Self {
             runs: executions.runs().clone(),
             client_calls: executions.client_calls().clone(),
             sessions,
             tools,
-            agents,
         }
     }
 
@@ -81,7 +77,6 @@ impl CacheEraser {
         if let Some(commands) = self.runs.commands() {
             step("checkouts", commands.erase_checkouts()).await?;
         }
-        step("webhook events", self.agents.erase_local_events()).await?;
         self.runs.workspaces().clear_pack_cache();
         self.client_calls.forget_messages();
         step(

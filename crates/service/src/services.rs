@@ -89,6 +89,8 @@ pub struct Services {
     pub access: Access,
     /// The certificate of the HTTP ports, which the server sets if they serve TLS.
     pub http_certificate: Option<HttpCertificate>,
+    /// The webhooks whose events this node is retrying.
+    pub webhook_failures: tasks::webhook::WebhookFailures,
     /// The verifier of the archive, if the node has a bucket.
     pub archive: Option<stored_data::archive::ArchiveVerifier>,
     /// The resources that each owner holds.
@@ -114,7 +116,6 @@ impl Services {
             &self.executions,
             self.sessions.clone(),
             self.tools.clone(),
-            self.agents.clone(),
         )
     }
 
@@ -288,6 +289,7 @@ impl Services {
             agents,
             access,
             http_certificate: None,
+            webhook_failures: tasks::webhook::WebhookFailures::default(),
             archive: None,
             audit,
             config,

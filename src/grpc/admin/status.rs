@@ -57,6 +57,7 @@ pub(super) async fn node_status(services: &Services) -> Reply<NodeStatusReply> {
     }
     reply.state_damage = cluster.state().damage().unwrap_or_default().to_owned();
     reply.erasures = Erasures::new(services.cluster.clone()).unfinished();
+    reply.webhook_failures = services.webhook_failures.descriptions();
     reply.log_damaged = cluster.is_log_damaged();
     // Only a warning, because `--peers` may still list a node that was removed on purpose.
     for peer in &services.config.cluster.peers {

@@ -77,6 +77,15 @@ impl StateReader {
             .await
     }
 
+    /// Lists the notifications with a greater number than `after`, oldest first.
+    ///
+    /// # Errors
+    /// Fails if the database cannot be read or a row is corrupt.
+    pub async fn agent_notifications_after(&self, after: u64, limit: usize) -> Result<Page<AgentNotification>, StoreError> {
+        let after = Some(table::agent_notification(after));
+        self.page(Table::AgentNotifications.key(&[]), after, limit).await
+    }
+
     /// Subscribes to the changes of one agent, including its deletion. Notifications may be spurious.
     pub fn watch_agent(&self, id: &str) -> watch::Receiver<()> {
         self.0.watchers.subscribe(&table::agent(id))

@@ -1,7 +1,9 @@
 //! The queue of the approvals' webhook, which is the index of open approvals.
 //!
-//! Only the leader announces. A cluster setting holds the id of the last approval that it has announced, so the next
+//! Only the leader announces. A cluster setting holds the id up to which it has announced all approvals, so the next
 //! leader continues from there.
+
+use std::sync::Arc;
 
 use cluster::proto::SetSetting;
 use cluster::proto::command::Kind;
@@ -13,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::{Approval, ApprovalId, ApprovalKind, Approvals};
 use crate::webhook::{
-    self, BATCH_MAX, Dispatcher, Event, EventQueue, QueueResult, Webhook, WebhookError,
+    self, BATCH_MAX, Dispatcher, Event, EventQueue, Position, QueueResult, QueuedEvent, Webhook, WebhookError, WebhookFailures,
 };
 
 const LAST_ANNOUNCED_SETTING: &str = "approvals_announced";
@@ -25,60 +27,62 @@ impl Approvals {
     ///
     /// # Errors
     /// The webhook's URL or secret is unusable.
-    pub fn start_webhook(&self, egress: &Egress) -> Result<Option<Dispatcher>, WebhookError> {
+    pub fn start_webhook(&self, egress: &Egress, failures: &WebhookFailures) -> Result<Option<Dispatcher>, WebhookError> {
         let config = &self.config.tools;
         let Some(url) = &config.webhook else {
             return Ok(None);
         };
         let webhook = Webhook::new(egress.clone(), url.as_str(), config.webhook_secret.as_ref())?;
-        let queue = ApprovalQueue {
-            approvals: self.clone(),
-            peeked: Vec::new(),
-        };
-        Ok(Some(Dispatcher::start(
-            "approvals",
-            webhook,
-            Box::new(queue),
-        )))
+        let queue = Arc::new(ApprovalQueue(self.clone()));
+        let cluster = self.tasks.inner.cluster.clone();
+        Ok(Some(Dispatcher::start("approvals", webhook, queue, cluster, failures.clone())))
     }
 }
 
-struct ApprovalQueue {
-    approvals: Approvals,
-    peeked: Vec<ApprovalId>,
-}
+struct ApprovalQueue(Approvals);
 
 impl EventQueue for ApprovalQueue {
-    fn peek(&mut self) -> BoxFuture<'_, QueueResult<Vec<Event>>> {
+    fn is_sender(&self) -> BoxFuture<'_, QueueResult<bool>> {
+        Box::pin(async move { Ok(self.0.tasks.inner.cluster.leads()) })
+    }
+
+    fn list(&self, after: Option<Position>) -> BoxFuture<'_, QueueResult<Vec<QueuedEvent>>> {
         Box::pin(async move {
-            let cluster = &self.approvals.tasks.inner.cluster;
-            if !cluster.leads() {
-                return Ok(Vec::new());
-            }
-            let setting = cluster.state().setting(LAST_ANNOUNCED_SETTING).await?;
-            let after = setting.and_then(|setting| setting.value.parse().ok());
-            let page = self
-                .approvals
-                .read_page(after, BATCH_MAX, ARGUMENTS_BYTES_MAX, |_| true)
-                .await?;
-            self.peeked = page.approvals.iter().map(|approval| approval.id).collect();
-            let events = page.approvals.iter().map(|approval| Event {
-                id: approval.id.to_string(),
-                body: event(approval).to_string(),
+            let state = self.0.tasks.inner.cluster.state();
+            let setting = state.setting(LAST_ANNOUNCED_SETTING).await?;
+            let announced = setting.and_then(|setting| setting.value.parse::<ApprovalId>().ok());
+            let after = after.max(announced.map(|id| (id.index, id.call)));
+            let page = state.open_approvals(after, BATCH_MAX).await?;
+            let events = page.rows.iter().map(|approval| QueuedEvent {
+                position: (approval.index, approval.call),
+                sequence: None,
             });
             Ok(events.collect())
         })
     }
 
-    fn acknowledge(&mut self, position: usize) -> BoxFuture<'_, QueueResult<()>> {
+    fn load(&self, (index, call): Position) -> BoxFuture<'_, QueueResult<Option<Event>>> {
+        Box::pin(async move {
+            let previous = match call.checked_sub(1) {
+                Some(call) => Some(ApprovalId { index, call }),
+                None => index.checked_sub(1).map(|index| ApprovalId { index, call: u32::MAX }),
+            };
+            let page = self.0.read_page(previous, 1, ARGUMENTS_BYTES_MAX, |_| true).await?;
+            let id = ApprovalId { index, call };
+            let approval = page.approvals.first().filter(|approval| approval.id == id);
+            Ok(approval.map(|approval| Event {
+                id: id.to_string(),
+                body: event(approval).to_string(),
+            }))
+        })
+    }
+
+    fn acknowledge(&self, (index, call): Position) -> BoxFuture<'_, QueueResult<()>> {
         let command = Kind::SetSetting(SetSetting {
             name: LAST_ANNOUNCED_SETTING.to_owned(),
-            value: self.peeked[position].to_string(),
+            value: ApprovalId { index, call }.to_string(),
         });
-        Box::pin(webhook::commit(
-            &self.approvals.tasks.inner.cluster,
-            command,
-        ))
+        Box::pin(webhook::commit(&self.0.tasks.inner.cluster, command))
     }
 }
 

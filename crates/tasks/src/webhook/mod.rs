@@ -1,5 +1,7 @@
-//! The operator's webhooks. This file sends one event, and `dispatcher` delivers a queue of them.
+//! The operator's webhooks. This file sends one event, `dispatcher` delivers a queue of them, and `backlog`
+//! schedules the attempts.
 
+mod backlog;
 mod dispatcher;
 
 use std::time::Duration;
@@ -9,11 +11,11 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use common::config::{NetConfig, NetRule, WebhookSecret, WebhookSecretError, WebhookSigner};
 use common::util::clock::now_ms;
 use egress::policy::{Destination, Policy};
-use egress::{Egress, Failure, FailureCode};
+use egress::{Egress, Failure};
 use url::Url;
 
 pub use self::dispatcher::Dispatcher;
-pub use self::dispatcher::{BATCH_MAX, EventQueue, QueueResult, commit};
+pub use self::dispatcher::{BATCH_MAX, EventQueue, Position, QueueResult, QueuedEvent, WebhookFailures, commit};
 
 /// Timeout of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -53,22 +55,6 @@ pub enum WebhookError {
     /// The receiver answered with a status other than 2xx.
     #[error("the webhook answered with status {0}")]
     Status(StatusCode),
-}
-
-impl WebhookError {
-    /// Whether a later attempt may succeed.
-    pub fn is_transient(&self) -> bool {
-        use FailureCode::{ApprovalRequired, InvalidRequest, NetworkDenied};
-        match self {
-            Self::Url | Self::Secret(_) => false,
-            Self::Request(failure) => !matches!(
-                failure.code,
-                NetworkDenied | InvalidRequest | ApprovalRequired
-            ),
-            Self::Timeout => true,
-            Self::Status(status) => matches!(status.as_u16(), 408 | 429 | 500..),
-        }
-    }
 }
 
 impl Webhook {

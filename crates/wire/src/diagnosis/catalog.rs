@@ -94,6 +94,9 @@ catalog! {
         "start the replicas as one cluster with --peers, or unset the variable if one node is intended";
     NET_POLICIES_DIFFER: "net_policies_differ", "the nodes allow different hosts or have different secrets",
         "start them with the same --allow-net and the same tables in the --config file";
+    WEBHOOK_FAILS: "webhook_fails", "a webhook's receiver does not accept some events",
+        "check the webhook's URL, and make its receiver answer every event with 2xx; an event is dropped after a day of \
+         retries";
     TASKS_PAUSED: "tasks_paused", "tasks and schedules are paused: all of them, or those from before a restore",
         "end those that must not run with `mcp-v8 task cancel --force`, then run `mcp-v8 admin tasks resume`";
     TASKS_STUCK: "tasks_stuck", "some waiting tasks cannot resume",

@@ -38,6 +38,9 @@ pub(super) fn problems(report: &ClusterReport<'_>, hashes: &[StateHash]) -> Vec<
                 ),
             ));
         }
+        for failure in &status.webhook_failures {
+            problems.push(WEBHOOK_FAILS.on_node(name, format!("{name} is retrying {failure}")));
+        }
         if status.log_damaged {
             problems.push(LOG_DAMAGED.on_node(
                 name,

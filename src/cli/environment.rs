@@ -29,7 +29,16 @@ pub const CA_FILE: &str = "MCP_V8_CA_FILE";
 const CLIENT_VARIABLES: [&str; 5] = ["MCP_V8_URL", "MCP_V8_ENDPOINTS", TOKEN, OWNER, CA_FILE];
 /// The flags without which a node would start with less protection than was meant.
 const PROTECTIONS: [&str; 10] = [
-    "audit-log", "auth", "cluster-secret", "cluster-secret-file", "config", "jwks-url", "jwt-secret", "oauth-issuer", "tls-cert", "tls-key",
+    "audit-log",
+    "auth",
+    "cluster-secret",
+    "cluster-secret-file",
+    "config",
+    "jwks-url",
+    "jwt-secret",
+    "oauth-issuer",
+    "tls-cert",
+    "tls-key",
 ];
 /// The suffix of a variable that Kubernetes sets for every Service in a pod's namespace.
 const SERVICE_HOST_SUFFIX: &str = "_SERVICE_HOST";
@@ -51,11 +60,14 @@ pub fn port_is_from_generic_variable(serve: &ArgMatches) -> bool {
 /// Returns an unrecognized variable that resembles one of a protection, and that variable.
 pub fn misspelled_protection() -> Option<(String, String)> {
     let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    unknown(names).into_iter().filter(|name| is_set(name)).find_map(|name| {
-        let mut protections = PROTECTIONS.iter().map(|flag| variable(flag));
-        let meant = protections.find(|known| common::config::resembles(&name, known))?;
-        Some((name, meant))
-    })
+    unknown(names)
+        .into_iter()
+        .filter(|name| is_set(name))
+        .find_map(|name| {
+            let mut protections = PROTECTIONS.iter().map(|flag| variable(flag));
+            let meant = protections.find(|known| common::config::resembles(&name, known))?;
+            Some((name, meant))
+        })
 }
 
 /// Warns about each unrecognized `MCP_V8_…` variable, which is most likely a typo.

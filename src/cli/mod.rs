@@ -190,7 +190,9 @@ fn serve(mut args: ServeArgs, port_is_anybodys: bool) -> ExitCode {
             }
         };
         if let Some((name, meant)) = environment::misspelled_protection() {
-            eprintln!("mcp-v8: the environment variable {name} is unknown: rename it to {meant}, or unset it");
+            eprintln!(
+                "mcp-v8: the environment variable {name} is unknown: rename it to {meant}, or unset it"
+            );
             return Exit::Usage;
         }
         environment::warn_of_unknown_variables();

@@ -120,8 +120,10 @@ async fn reports_port_in_use() {
 async fn a_protection_that_cannot_apply_stops_the_startup() {
     let directory = tempfile::tempdir().expect("a directory");
     std::fs::create_dir(directory.path().join("payroll")).expect("a project");
-    let rule = |keys: &str| format!("net.pay = {{ hosts = ['pay.invalid'], approve = true, {keys} }}");
-    let server = |keys: &str| format!("mcp_servers.github = {{ url = 'http://127.0.0.1/', {keys} }}");
+    let rule =
+        |keys: &str| format!("net.pay = {{ hosts = ['pay.invalid'], approve = true, {keys} }}");
+    let server =
+        |keys: &str| format!("mcp_servers.github = {{ url = 'http://127.0.0.1/', {keys} }}");
     let oauth = |keys: &str| server(&format!("oauth = {{ client-id = 'a', {keys} }}"));
     let file = directory.path().join("config.toml");
     for (config, expected) in [
@@ -129,20 +131,45 @@ async fn a_protection_that_cannot_apply_stops_the_startup() {
         (rule("paths = ['/orders/{id}/refund']"), "no wildcards"),
         (rule("paths = ['/orders/:id']"), "no wildcards"),
         (rule("methods = ['PSOT']"), "PSOT"),
-        (server("shared = true") + "\ntools.approve = ['githb.*']", "githb.*"),
+        (
+            server("shared = true") + "\ntools.approve = ['githb.*']",
+            "githb.*",
+        ),
         ("tools.approve = ['clients.pay']".to_owned(), "clients.pay"),
         (server("roots = ['/srv']"), "`roots`"),
-        (server("default_tools_approval_mode = 'prompt'"), "`approve`"),
+        (
+            server("default_tools_approval_mode = 'prompt'"),
+            "`approve`",
+        ),
         (oauth("client-secret = 'hunter2'"), "`issuer`"),
-        (oauth("grant = 'client-credentials', private-key = 'hunter2'"), "`issuer`"),
-        (format!("projects-path = {:?}\nagents.readers.payrol = []", directory.path()), "payroll"),
-        ("secrets.PIN = { value = 'hunter2', hosts = ['pay.invalid'] }".to_owned(), "shorter than 8 bytes"),
-        ("secrets.DB = { value = 'mysql://a:hunter2@127.0.0.1?require_auth=md5', login = true }".to_owned(), "require_auth"),
+        (
+            oauth("grant = 'client-credentials', private-key = 'hunter2'"),
+            "`issuer`",
+        ),
+        (
+            format!(
+                "projects-path = {:?}\nagents.readers.payrol = []",
+                directory.path()
+            ),
+            "payroll",
+        ),
+        (
+            "secrets.PIN = { value = 'hunter2', hosts = ['pay.invalid'] }".to_owned(),
+            "shorter than 8 bytes",
+        ),
+        (
+            "secrets.DB = { value = 'mysql://a:hunter2@127.0.0.1?require_auth=md5', login = true }"
+                .to_owned(),
+            "require_auth",
+        ),
     ] {
         std::fs::write(&file, &config).expect("write the file");
         let ended = run(program().args(["--http-port=0", "--config"]).arg(&file)).await;
         assert!(matches!(ended.code, Some(2 | 3)), "{config}: {ended:?}");
-        assert!(ended.err.contains(expected) && !ended.err.contains("hunter2"), "{config}: {ended:?}");
+        assert!(
+            ended.err.contains(expected) && !ended.err.contains("hunter2"),
+            "{config}: {ended:?}"
+        );
     }
     let ended = run(program().arg("--http-port=0").env("MCP_V8_AUHT", "keys")).await;
     assert_eq!(ended.code, Some(2), "{ended:?}");

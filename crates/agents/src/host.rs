@@ -351,7 +351,8 @@ impl LoopHost {
         let (agents, caller) = (self.agents.clone(), self.caller.clone());
         if command.state() != AgentState::Running {
             // This checkpoint makes the runner drop the attempt, which must not interrupt the proposal.
-            let committed = erased::spawn(async move { agents.propose_checkpoint(&caller, &command).await });
+            let committed =
+                erased::spawn(async move { agents.propose_checkpoint(&caller, &command).await });
             committed.await.map_err(|_| Error::TaskOver)??;
             self.is_over = true;
             return Ok(());

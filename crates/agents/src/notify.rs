@@ -6,14 +6,13 @@
 use std::sync::Arc;
 
 use cluster::proto::command::Kind;
-use cluster::proto::{
-    AcknowledgeNotifications, AgentRecord, SetSetting,
-};
+use cluster::proto::{AcknowledgeNotifications, AgentRecord, SetSetting};
 use cluster::state::{Feature, NOTIFICATIONS_MAX, Table};
 use egress::Egress;
 use futures::future::BoxFuture;
 use tasks::webhook::{
-    self, BATCH_MAX, Dispatcher, Event, EventQueue, Position, QueueResult, QueuedEvent, Webhook, WebhookError, WebhookFailures,
+    self, BATCH_MAX, Dispatcher, Event, EventQueue, Position, QueueResult, QueuedEvent, Webhook,
+    WebhookError, WebhookFailures,
 };
 
 use super::record::{self, Stop, Summary};
@@ -36,7 +35,11 @@ impl Agents {
     ///
     /// # Errors
     /// The webhook's URL or secret is unusable.
-    pub fn start_webhook(&self, egress: &Egress, failures: &WebhookFailures) -> Result<Option<Dispatcher>, WebhookError> {
+    pub fn start_webhook(
+        &self,
+        egress: &Egress,
+        failures: &WebhookFailures,
+    ) -> Result<Option<Dispatcher>, WebhookError> {
         let config = &self.0.config.agents;
         let Some(url) = &config.webhook else {
             return Ok(None);
@@ -44,7 +47,13 @@ impl Agents {
         let webhook = Webhook::new(egress.clone(), url, config.webhook_secret.as_ref())?;
         let queue = Arc::new(AgentQueue(self.clone()));
         let cluster = self.0.parts.cluster.clone();
-        Ok(Some(Dispatcher::start("agents", webhook, queue, cluster, failures.clone())))
+        Ok(Some(Dispatcher::start(
+            "agents",
+            webhook,
+            queue,
+            cluster,
+            failures.clone(),
+        )))
     }
 
     /// Whether the checkpoint with this summary must append an event to the replicated queue.
@@ -99,7 +108,12 @@ struct AgentQueue(Agents);
 impl EventQueue for AgentQueue {
     fn is_sender(&self) -> BoxFuture<'_, QueueResult<bool>> {
         Box::pin(async move {
-            let queued = self.0.state().counts().remove(&Table::AgentNotifications.number()).unwrap_or(0);
+            let queued = self
+                .0
+                .state()
+                .counts()
+                .remove(&Table::AgentNotifications.number())
+                .unwrap_or(0);
             Ok(queued > 0 && self.0.is_webhook_sender().await?)
         })
     }
@@ -108,11 +122,19 @@ impl EventQueue for AgentQueue {
         Box::pin(async move {
             let state = self.0.state();
             let after = after.map_or(0, |(number, _)| number);
-            let rows = state.agent_notifications_after(after, BATCH_MAX).await?.rows;
+            let rows = state
+                .agent_notifications_after(after, BATCH_MAX)
+                .await?
+                .rows;
             if let Some(newest) = rows.last().filter(|row| row.number >= NOTIFICATIONS_MAX) {
                 let oldest = state.agent_notifications(1).await?.rows;
-                if oldest.first().is_some_and(|row| row.number + NOTIFICATIONS_MAX <= newest.number + 1) {
-                    tracing::warn!("the queue of the agents' webhook is full; each new event drops the oldest");
+                if oldest
+                    .first()
+                    .is_some_and(|row| row.number + NOTIFICATIONS_MAX <= newest.number + 1)
+                {
+                    tracing::warn!(
+                        "the queue of the agents' webhook is full; each new event drops the oldest"
+                    );
                 }
             }
             let events = rows.into_iter().map(|row| QueuedEvent {
@@ -125,7 +147,11 @@ impl EventQueue for AgentQueue {
 
     fn load(&self, (number, _): Position) -> BoxFuture<'_, QueueResult<Option<Event>>> {
         Box::pin(async move {
-            let page = self.0.state().agent_notifications_after(number.saturating_sub(1), 1).await?;
+            let page = self
+                .0
+                .state()
+                .agent_notifications_after(number.saturating_sub(1), 1)
+                .await?;
             let row = page.rows.into_iter().find(|row| row.number == number);
             // An unreadable record has been logged, and no retry would help.
             Ok(row.and_then(|row| event(&row.agent?).ok()))

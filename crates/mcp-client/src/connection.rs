@@ -136,7 +136,10 @@ impl Connection {
             }
             cursor = page.next_cursor.filter(|cursor| !cursor.is_empty());
             if cursor.is_none() {
-                let checked = self.server.config.check_restrictions(&self.server.host.approve, &names);
+                let checked = self
+                    .server
+                    .config
+                    .check_restrictions(&self.server.host.approve, &names);
                 checked.map_err(|problem| problem.to_string())?;
                 let ambiguous =
                     crate::index::names::ambiguous(tools.iter().map(|tool| tool.name.as_str()));

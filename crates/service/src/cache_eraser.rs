@@ -50,11 +50,7 @@ pub struct CacheEraser {
 
 impl CacheEraser {
     /// `sessions` is `None` on a stateless node.
-    pub fn new(
-        executions: &Executions,
-        sessions: Option<Sessions>,
-        tools: Tools,
-    ) -> Self {
+    pub fn new(executions: &Executions, sessions: Option<Sessions>, tools: Tools) -> Self {
         Self {
             runs: executions.runs().clone(),
             client_calls: executions.client_calls().clone(),

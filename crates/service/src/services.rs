@@ -112,11 +112,7 @@ impl Services {
 
     /// The service that removes erased data from this node's caches.
     pub fn cache_eraser(&self) -> CacheEraser {
-        CacheEraser::new(
-            &self.executions,
-            self.sessions.clone(),
-            self.tools.clone(),
-        )
+        CacheEraser::new(&self.executions, self.sessions.clone(), self.tools.clone())
     }
 
     /// The service that migrates the sessions of an engine.

@@ -20,7 +20,12 @@ pub(crate) fn verify_tls13_signature(
 ) -> Result<HandshakeSignatureValid, Error> {
     let key_info = key_info(certificate).ok_or(CertificateError::BadEncoding)?;
     let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms;
-    verify_tls13_signature_with_raw_key(message, &SubjectPublicKeyInfoDer::from(key_info), signed, &algorithms)
+    verify_tls13_signature_with_raw_key(
+        message,
+        &SubjectPublicKeyInfoDer::from(key_info),
+        signed,
+        &algorithms,
+    )
 }
 
 pub(crate) fn verify_tls12_signature(
@@ -29,13 +34,19 @@ pub(crate) fn verify_tls12_signature(
     signed: &DigitallySignedStruct,
 ) -> Result<HandshakeSignatureValid, Error> {
     let (key_type, key) = public_key(certificate).ok_or(CertificateError::BadEncoding)?;
-    let schemes = aws_lc_rs::default_provider().signature_verification_algorithms.mapping;
+    let schemes = aws_lc_rs::default_provider()
+        .signature_verification_algorithms
+        .mapping;
     let is_valid = schemes
         .iter()
         .filter(|(scheme, _)| *scheme == signed.scheme)
         .flat_map(|(_, algorithms)| algorithms.iter())
         .filter(|algorithm| algorithm.public_key_alg_id().as_ref() == key_type)
-        .any(|algorithm| algorithm.verify_signature(key, message, signed.signature()).is_ok());
+        .any(|algorithm| {
+            algorithm
+                .verify_signature(key, message, signed.signature())
+                .is_ok()
+        });
     if is_valid {
         Ok(HandshakeSignatureValid::assertion())
     } else {

@@ -87,9 +87,13 @@ pub(crate) async fn handshake(
     let outcome = tokio::time::timeout(timeout, try_handshake(egress, stream, to, options)).await;
     let outcome = outcome.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
     outcome.map_err(|error| {
-        let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>());
+        let cause = error
+            .get_ref()
+            .and_then(|cause| cause.downcast_ref::<Error>());
         let advice = match cause {
-            Some(Error::InvalidCertificate(_)) => "the server has not proved that it has the key of its certificate",
+            Some(Error::InvalidCertificate(_)) => {
+                "the server has not proved that it has the key of its certificate"
+            }
             _ => "check that the server offers TLS 1.2 or 1.3 on this port",
         };
         let message = format!("the TLS handshake with {to} failed: {error}; {advice}");

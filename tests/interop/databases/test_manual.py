@@ -69,5 +69,5 @@ def test_read_only_role():
         session = node.new_session()
         assert node.client.result(code_block(PAGE, containing="new pg.Pool"), session=session) == [{"count": "2"}]
         assert node.client.result('(await pool.query("show statement_timeout")).rows', session=session) == [{"statement_timeout": "30s"}]
-        error = node.client.error('await pool.query("delete from orders")', session=session)
+        error = node.client.error('await pool.query("begin read write; delete from orders")', session=session)
     assert "permission denied for table orders" in json.dumps(error)

@@ -15,6 +15,8 @@ import tempfile
 import tomllib
 from pathlib import Path
 from typing import Any
+from urllib.parse import urljoin, urlsplit
+from urllib.request import urlopen
 
 from tests.harness.npm_fixtures import npm_fixture
 from tests.harness.testbed import ROOT
@@ -27,10 +29,18 @@ ARGUMENTS = {"add_numbers": {"a": 1, "b": 2}, "valid_tool": {"region": "us-west1
 METADATA_URL = "https://conformance-test.local/client-metadata.json"
 
 
-def oauth_settings(scenario: str, context: dict[str, Any]) -> dict[str, str]:
+def published_issuer(url: str) -> str:
+    """Looks up the server's provider, as an operator does before registering a client there."""
+    with urlopen(urljoin(url, f"/.well-known/oauth-protected-resource{urlsplit(url).path}")) as response:
+        return str(json.load(response)["authorization_servers"][0])
+
+
+def oauth_settings(scenario: str, context: dict[str, Any], url: str) -> dict[str, str]:
     keys = {"client_id": "client-id", "client_secret": "client-secret", "issuer": "issuer"}
     keys |= {"private_key_pem": "private-key", "signing_algorithm": "signing-algorithm"}
     settings = {key: context[name] for name, key in keys.items() if name in context}
+    if "issuer" not in settings and settings.keys() & {"client-secret", "private-key"}:
+        settings["issuer"] = published_issuer(url)
     grant = "client-credentials" if "client-credentials" in scenario else "authorization-code"
     return {**settings, "grant": grant, "client-metadata-url": METADATA_URL}
 
@@ -39,7 +49,7 @@ def act_as_client(program: str, url: str, directory: Path) -> None:
     """Calls the scenario's tools from code. As the operator, runs the login command that an error asks for."""
     scenario = os.environ["MCP_CONFORMANCE_SCENARIO"]
     context = json.loads(os.environ.get("MCP_CONFORMANCE_CONTEXT", "{}"))
-    servers = servers_flag(directory / "servers.json", {"s": {"url": url, "oauth": oauth_settings(scenario, context)}})
+    servers = servers_flag(directory / "servers.json", {"s": {"url": url, "oauth": oauth_settings(scenario, context, url)}})
     script = """{
         const calls = input.calls ?? Object.keys(tools.s).map(name => ({name, arguments: input.arguments[name] ?? {}}));
         const errors = [];

@@ -23,8 +23,9 @@ class DialectTest(unittest.TestCase):
             "reserved": {"authorization-parameters": {"state": "fixed"}},
             "machine": {"grant": "client-credentials"},
         }
-        client = {"client-id": "mcp-v8", "client-secret": "password"}
+        client = {"client-id": "mcp-v8", "client-secret": "password", "issuer": origin}
         servers = {name: {"url": cls.provider.url, "oauth": client | oauth} for name, oauth in settings.items()}
+        servers["public"] = {"url": cls.provider.url, "oauth": {"client-id": "mcp-v8"}}
         directory = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         cls.node = cls.enterClassContext(Node(os.environ["PROGRAM"], "--node-id=single", servers_flag(directory / "servers.json", servers)))
 
@@ -43,7 +44,7 @@ class DialectTest(unittest.TestCase):
     def test_atlassian_and_salesforce_need_their_issuer(self) -> None:
         for named in f"{self.provider.origin}/tenant", self.provider.url:
             self.provider.resource["authorization_servers"] = [named]
-            self.assertRegex(self.node.login("plain"), f'"{self.provider.origin}".*`oauth.issuer`')
+            self.assertRegex(self.node.login("public"), f'"{self.provider.origin}".*`oauth.issuer`')
             self.assertIn("issuer mismatch", self.node.login("entra"))
             self.check_login_and_refresh("pinned")
             self.assertEqual(self.provider.authorization["scope"], "read")

@@ -77,10 +77,11 @@ class TestLogins:
             scope="read",
             token_endpoint_auth_method="client_secret_post",
         )
-        machine = {"grant": "client-credentials", "client-id": "machine", "secret-in-body": False}
+        issuer = cls.web.url.removesuffix("/mcp")
+        machine = {"grant": "client-credentials", "client-id": "machine", "secret-in-body": False, "issuer": issuer}
         servers = {
             "web": {"url": cls.web.url},
-            "registered": {"url": cls.web.url, "oauth": {**client, "callbackPort": callback_port}},
+            "registered": {"url": cls.web.url, "oauth": {**client, "callbackPort": callback_port, "issuer": issuer}},
             "mislabelled": {"url": cls.web.url, "type": "sse"},
             "sse": {"url": cls.sse.url, "type": "sse"},
             "detected": {"url": cls.sse.url},

@@ -96,7 +96,10 @@ async fn credentials_in_the_settings_are_redacted() {
     for keys in settings {
         let client = setup.client(&(setup.table("s", &[]) + &keys));
         assert_mentions(&client.ok("s.whoami").await["env"]["TOKEN"], "mcpv8_");
-        wait_until("stderr is read", async || !client.status("s").stderr.is_empty()).await;
+        wait_until("stderr is read", async || {
+            !client.status("s").stderr.is_empty()
+        })
+        .await;
         assert_mentions(&client.status("s").stderr[0], "environment: mcpv8_");
         client.servers.close().await;
     }
@@ -106,9 +109,15 @@ async fn credentials_in_the_settings_are_redacted() {
 async fn a_server_is_unusable_while_a_restriction_misspells_its_tool() {
     let setup = Setup::new();
     let table = setup.table("s", &[]);
-    for keys in ["[tools]\napprove = ['s.delte_*']", "exclude-tools = ['deleteItem']"] {
+    for keys in [
+        "[tools]\napprove = ['s.delte_*']",
+        "exclude-tools = ['deleteItem']",
+    ] {
         let client = setup.client(&format!("{table}{keys}"));
-        assert_mentions(&client.error("s.delete_item").await, "resembles \"delete_item\"");
+        assert_mentions(
+            &client.error("s.delete_item").await,
+            "resembles \"delete_item\"",
+        );
         client.servers.close().await;
     }
     assert_eq!(setup.events("s", "call").len(), 0);

@@ -3,6 +3,7 @@
 mod approval_rules;
 mod calls;
 mod draining;
+mod handshakes;
 mod lost_responses;
 mod markers;
 mod payments;

@@ -81,9 +81,14 @@ impl StateReader {
     ///
     /// # Errors
     /// Fails if the database cannot be read or a row is corrupt.
-    pub async fn agent_notifications_after(&self, after: u64, limit: usize) -> Result<Page<AgentNotification>, StoreError> {
+    pub async fn agent_notifications_after(
+        &self,
+        after: u64,
+        limit: usize,
+    ) -> Result<Page<AgentNotification>, StoreError> {
         let after = Some(table::agent_notification(after));
-        self.page(Table::AgentNotifications.key(&[]), after, limit).await
+        self.page(Table::AgentNotifications.key(&[]), after, limit)
+            .await
     }
 
     /// Subscribes to the changes of one agent, including its deletion. Notifications may be spurious.

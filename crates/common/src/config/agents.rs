@@ -207,13 +207,25 @@ impl AgentsConfig {
 
     /// A project may be restricted before it exists, but a misspelled name would leave the real one open.
     fn check_readers(&self, settings: &Settings) -> Result<(), Error> {
-        let Some(directory) = settings.projects_path.as_ref().filter(|_| !self.readers.is_empty()) else {
+        let Some(directory) = settings
+            .projects_path
+            .as_ref()
+            .filter(|_| !self.readers.is_empty())
+        else {
             return Ok(());
         };
         let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
-        let projects: Vec<_> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
-        for name in self.readers.keys().filter(|name| *name != "*" && !projects.contains(name)) {
-            let mut unlisted = projects.iter().filter(|project| !self.readers.contains_key(*project));
+        let projects: Vec<_> = entries
+            .filter_map(|entry| entry.file_name().into_string().ok())
+            .collect();
+        for name in self
+            .readers
+            .keys()
+            .filter(|name| *name != "*" && !projects.contains(name))
+        {
+            let mut unlisted = projects
+                .iter()
+                .filter(|project| !self.readers.contains_key(*project));
             if let Some(project) = unlisted.find(|project| super::resembles(name, project)) {
                 return Err(Error::MisspelledProject {
                     name: name.clone(),

@@ -1,7 +1,15 @@
 //! `require_auth` in the URL of a PostgreSQL login.
 
 /// The names that libpq accepts. The node cannot log in with the last three.
-const NAMES: [&str; 7] = ["none", "password", "md5", "scram-sha-256", "gss", "sspi", "oauth"];
+const NAMES: [&str; 7] = [
+    "none",
+    "password",
+    "md5",
+    "scram-sha-256",
+    "gss",
+    "sspi",
+    "oauth",
+];
 
 /// What a PostgreSQL server can ask for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,12 +42,18 @@ impl AuthMethods {
     pub(super) fn parse(list: &str) -> Option<Self> {
         let is_negated = list.starts_with('!');
         let prefix = if is_negated { "!" } else { "" };
-        let listed = list
-            .split(',')
-            .map(|entry| entry.strip_prefix(prefix).filter(|name| NAMES.contains(name)));
+        let listed = list.split(',').map(|entry| {
+            entry
+                .strip_prefix(prefix)
+                .filter(|name| NAMES.contains(name))
+        });
         let listed: Vec<&str> = listed.collect::<Option<_>>()?;
-        let refused = NAMES.into_iter().filter(|name| listed.contains(name) == is_negated);
-        Some(Self { refused: refused.collect() })
+        let refused = NAMES
+            .into_iter()
+            .filter(|name| listed.contains(name) == is_negated);
+        Some(Self {
+            refused: refused.collect(),
+        })
     }
 
     /// Whether the node may log in with this method.

@@ -95,7 +95,9 @@ pub enum DatabaseUrlError {
     )]
     AuthSetting,
     /// The URL demands a protection that the node cannot give.
-    #[error("the node cannot enforce the URL's parameter `{name}` for this database: remove it, and rely on TLS")]
+    #[error(
+        "the node cannot enforce the URL's parameter `{name}` for this database: remove it, and rely on TLS"
+    )]
     Unenforceable {
         /// The parameter.
         name: &'static str,
@@ -203,7 +205,8 @@ impl DatabaseUrl {
                 if !is_postgres {
                     return unenforceable("require_auth");
                 }
-                self.auth_methods = AuthMethods::parse(&value).ok_or(DatabaseUrlError::AuthSetting)?;
+                self.auth_methods =
+                    AuthMethods::parse(&value).ok_or(DatabaseUrlError::AuthSetting)?;
             }
             "gssencmode" if value == "prefer" || value == "disable" => {}
             "gssencmode" => return unenforceable("gssencmode"),
@@ -376,9 +379,18 @@ mod tests {
             ("postgres://app:a@db/?require_auth=scram", AuthSetting),
             ("postgres://app:a@db/?require_auth=md5,!none", AuthSetting),
             ("postgres://app:a@db/?channel_binding=required", AuthSetting),
-            ("postgres://app:a@db/?gssencmode=require", unenforceable("gssencmode")),
-            ("mysql://app:a@db/?require_auth=md5", unenforceable("require_auth")),
-            ("redis://:a@db?channel_binding=require", unenforceable("channel_binding")),
+            (
+                "postgres://app:a@db/?gssencmode=require",
+                unenforceable("gssencmode"),
+            ),
+            (
+                "mysql://app:a@db/?require_auth=md5",
+                unenforceable("require_auth"),
+            ),
+            (
+                "redis://:a@db?channel_binding=require",
+                unenforceable("channel_binding"),
+            ),
             ("postgres://db/shop", NoUser),
             ("postgres://app:a@db/shop?sslmode=allow", TlsMode),
             ("postgres://app:a@db/shop?sslrootcert=/ca.pem", Parameter),

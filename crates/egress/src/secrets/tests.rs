@@ -240,7 +240,10 @@ fn redacts_echoed_value() {
     let mut put_back = all
         .redactor(&to("http://api.test"))
         .expect("the host may receive the secret");
-    assert_eq!(put_back.header(b"8-bytes%21"), placeholder("SHORT").as_bytes());
+    assert_eq!(
+        put_back.header(b"8-bytes%21"),
+        placeholder("SHORT").as_bytes()
+    );
     let location = format!(
         "https://other.test/?key={}&user=admin",
         forms::in_query(VALUE)

@@ -258,7 +258,10 @@ mod tests {
     fn rejects_a_value_that_could_not_be_redacted() {
         let short = secret("A", "7-bytes", &["a.test"]);
         let error = Values::new(&[short]).expect_err("too short").to_string();
-        assert!(error.contains("8 bytes") && !error.contains("7-bytes"), "{error}");
+        assert!(
+            error.contains("8 bytes") && !error.contains("7-bytes"),
+            "{error}"
+        );
         assert!(Values::new(&[secret("A", "8-bytes!", &["a.test"])]).is_ok());
     }
 

@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 
 use super::{Approval, ApprovalId, ApprovalKind, Approvals};
 use crate::webhook::{
-    self, BATCH_MAX, Dispatcher, Event, EventQueue, Position, QueueResult, QueuedEvent, Webhook, WebhookError, WebhookFailures,
+    self, BATCH_MAX, Dispatcher, Event, EventQueue, Position, QueueResult, QueuedEvent, Webhook,
+    WebhookError, WebhookFailures,
 };
 
 const LAST_ANNOUNCED_SETTING: &str = "approvals_announced";
@@ -27,7 +28,11 @@ impl Approvals {
     ///
     /// # Errors
     /// The webhook's URL or secret is unusable.
-    pub fn start_webhook(&self, egress: &Egress, failures: &WebhookFailures) -> Result<Option<Dispatcher>, WebhookError> {
+    pub fn start_webhook(
+        &self,
+        egress: &Egress,
+        failures: &WebhookFailures,
+    ) -> Result<Option<Dispatcher>, WebhookError> {
         let config = &self.config.tools;
         let Some(url) = &config.webhook else {
             return Ok(None);
@@ -35,7 +40,13 @@ impl Approvals {
         let webhook = Webhook::new(egress.clone(), url.as_str(), config.webhook_secret.as_ref())?;
         let queue = Arc::new(ApprovalQueue(self.clone()));
         let cluster = self.tasks.inner.cluster.clone();
-        Ok(Some(Dispatcher::start("approvals", webhook, queue, cluster, failures.clone())))
+        Ok(Some(Dispatcher::start(
+            "approvals",
+            webhook,
+            queue,
+            cluster,
+            failures.clone(),
+        )))
     }
 }
 
@@ -65,9 +76,15 @@ impl EventQueue for ApprovalQueue {
         Box::pin(async move {
             let previous = match call.checked_sub(1) {
                 Some(call) => Some(ApprovalId { index, call }),
-                None => index.checked_sub(1).map(|index| ApprovalId { index, call: u32::MAX }),
+                None => index.checked_sub(1).map(|index| ApprovalId {
+                    index,
+                    call: u32::MAX,
+                }),
             };
-            let page = self.0.read_page(previous, 1, ARGUMENTS_BYTES_MAX, |_| true).await?;
+            let page = self
+                .0
+                .read_page(previous, 1, ARGUMENTS_BYTES_MAX, |_| true)
+                .await?;
             let id = ApprovalId { index, call };
             let approval = page.approvals.first().filter(|approval| approval.id == id);
             Ok(approval.map(|approval| Event {

@@ -61,7 +61,10 @@ impl Backlog {
     }
 
     pub fn failing_count(&self) -> usize {
-        self.pending.values().filter(|event| event.retry.is_some()).count()
+        self.pending
+            .values()
+            .filter(|event| event.retry.is_some())
+            .count()
     }
 
     /// Adds the next event of the queue.
@@ -84,7 +87,10 @@ impl Backlog {
         let mut sequences = HashSet::new();
         let (mut starting, mut retries) = (Vec::new(), Vec::new());
         for (position, event) in &self.pending {
-            let is_next = event.sequence.as_ref().is_none_or(|sequence| sequences.insert(sequence));
+            let is_next = event
+                .sequence
+                .as_ref()
+                .is_none_or(|sequence| sequences.insert(sequence));
             if event.is_in_flight {
                 free -= 1;
                 free_for_retries -= usize::from(event.retry.is_some());
@@ -95,14 +101,20 @@ impl Backlog {
             }
         }
         starting.truncate(free);
-        if !retries.is_empty() && self.last_round.is_none_or(|last| now >= last + ROUND_PERIOD) {
+        if !retries.is_empty()
+            && self
+                .last_round
+                .is_none_or(|last| now >= last + ROUND_PERIOD)
+        {
             self.last_round = Some(now);
             retries.sort_unstable();
             retries.truncate(free_for_retries.min(free - starting.len()));
             starting.extend(retries.into_iter().map(|(_, position)| position));
         }
         for position in &starting {
-            self.pending.entry(*position).and_modify(|event| event.is_in_flight = true);
+            self.pending
+                .entry(*position)
+                .and_modify(|event| event.is_in_flight = true);
         }
         starting
     }
@@ -138,12 +150,17 @@ impl Backlog {
         let mut spans: Vec<Span> = Vec::new();
         for (&first, &last) in &self.finished {
             match spans.last_mut() {
-                Some((start, end)) if is_scanned(first) && self.pending.range(*start..first).next().is_none() => *end = last,
+                Some((start, end))
+                    if is_scanned(first) && self.pending.range(*start..first).next().is_none() =>
+                {
+                    *end = last
+                }
                 _ => spans.push((first, last)),
             }
         }
         self.finished = spans.iter().copied().collect();
-        let leads = |(first, _): &Span| is_scanned(*first) && self.pending.range(..*first).next().is_none();
+        let leads =
+            |(first, _): &Span| is_scanned(*first) && self.pending.range(..*first).next().is_none();
         let has_leading_span = spans.first().is_some_and(leads);
         (has_leading_span.then(|| spans.remove(0).1), spans)
     }
@@ -185,7 +202,10 @@ mod tests {
         assert_eq!(spans, [((2, 0), (2, 0)), ((4, 0), (5, 0))]);
         assert_eq!(backlog("abacc", spans).start_attempts(now), [(1, 0)]);
 
-        for (elapsed, is_retried) in [(RETRY_PERIOD - 2 * RETRY_DELAY_MAX, true), (RETRY_PERIOD, false)] {
+        for (elapsed, is_retried) in [
+            (RETRY_PERIOD - 2 * RETRY_DELAY_MAX, true),
+            (RETRY_PERIOD, false),
+        ] {
             assert_eq!(events.start_attempts(now + elapsed), [(1, 0)]);
             assert_eq!(events.retry((1, 0), now + elapsed), is_retried);
         }
@@ -203,7 +223,10 @@ mod tests {
         for position in events.start_attempts(now) {
             events.retry(position, now);
         }
-        assert_eq!(events.start_attempts(now + RETRY_DELAY_MAX).len(), RETRIES_MAX);
+        assert_eq!(
+            events.start_attempts(now + RETRY_DELAY_MAX).len(),
+            RETRIES_MAX
+        );
         events.add(QueuedEvent {
             position: (17, 0),
             sequence: None,

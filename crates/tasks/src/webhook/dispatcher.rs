@@ -162,10 +162,15 @@ impl Sender {
         self.store_progress(turn).await?;
         for position in turn.backlog.start_attempts(Instant::now()) {
             // A task of its own keeps an attempt going while this one commits.
-            let attempt = erased::spawn(attempt(Arc::clone(&self.webhook), Arc::clone(&self.queue), position));
+            let attempt = erased::spawn(attempt(
+                Arc::clone(&self.webhook),
+                Arc::clone(&self.queue),
+                position,
+            ));
             let attempt = AbortOnDropHandle::new(attempt);
             turn.attempts.push(Box::pin(async move {
-                let outcome: QueueResult<()> = attempt.await.unwrap_or_else(|error| Err(error.into()));
+                let outcome: QueueResult<()> =
+                    attempt.await.unwrap_or_else(|error| Err(error.into()));
                 (position, outcome)
             }));
         }
@@ -178,7 +183,9 @@ impl Sender {
 
     async fn begin_turn(&self) -> QueueResult<Turn> {
         let setting = self.cluster.state().setting(&self.setting_name()).await?;
-        let stored: Vec<Span> = setting.and_then(|setting| serde_json::from_str(&setting.value).ok()).unwrap_or_default();
+        let stored: Vec<Span> = setting
+            .and_then(|setting| serde_json::from_str(&setting.value).ok())
+            .unwrap_or_default();
         Ok(Turn {
             backlog: Backlog::new(stored.clone()),
             attempts: FuturesUnordered::new(),
@@ -196,7 +203,11 @@ impl Sender {
         spans.truncate(STORED_SPANS_MAX);
         if spans != turn.stored {
             // An empty value deletes the setting.
-            let value = if spans.is_empty() { String::new() } else { serde_json::to_string(&spans)? };
+            let value = if spans.is_empty() {
+                String::new()
+            } else {
+                serde_json::to_string(&spans)?
+            };
             let name = self.setting_name();
             commit(&self.cluster, Kind::SetSetting(SetSetting { name, value })).await?;
             turn.stored = spans;
@@ -206,7 +217,10 @@ impl Sender {
 
     /// Waits until an attempt ends or the next poll is due, and records all attempts that have ended.
     async fn await_attempts(&self, turn: &mut Turn) {
-        let mut ended = tokio::time::timeout(POLL_PERIOD, turn.attempts.next()).await.ok().flatten();
+        let mut ended = tokio::time::timeout(POLL_PERIOD, turn.attempts.next())
+            .await
+            .ok()
+            .flatten();
         while let Some((position, outcome)) = ended {
             match outcome {
                 Ok(()) => turn.backlog.finish(position),
@@ -239,7 +253,11 @@ impl Sender {
     }
 }
 
-async fn attempt(webhook: Arc<Webhook>, queue: Arc<dyn EventQueue>, position: Position) -> QueueResult<()> {
+async fn attempt(
+    webhook: Arc<Webhook>,
+    queue: Arc<dyn EventQueue>,
+    position: Position,
+) -> QueueResult<()> {
     let loaded = queue.load(position).await?;
     if let Some(event) = loaded {
         webhook.send(&event).await?;

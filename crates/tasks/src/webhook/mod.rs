@@ -15,7 +15,9 @@ use egress::{Egress, Failure};
 use url::Url;
 
 pub use self::dispatcher::Dispatcher;
-pub use self::dispatcher::{BATCH_MAX, EventQueue, Position, QueueResult, QueuedEvent, WebhookFailures, commit};
+pub use self::dispatcher::{
+    BATCH_MAX, EventQueue, Position, QueueResult, QueuedEvent, WebhookFailures, commit,
+};
 
 /// Timeout of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -137,7 +137,10 @@ async fn an_address_other_than_loopback_gets_no_password_without_tls() {
     let asks_for_password = postgres_message(b'R', &[0, 0, 0, 3]);
     for (url, from_server) in [
         ("postgres://app:PASSWORD@192.0.2.1/", &asks_for_password[..]),
-        ("postgres://app:PASSWORD@[2001:db8::1]/", &asks_for_password[..]),
+        (
+            "postgres://app:PASSWORD@[2001:db8::1]/",
+            &asks_for_password[..],
+        ),
         ("redis://:PASSWORD@192.0.2.1", &b"+OK\r\n"[..]),
         ("redis://:PASSWORD@cache", &b"+OK\r\n"[..]),
         ("redis+tls://:PASSWORD@127.0.0.1", &b"+OK\r\n"[..]),
@@ -152,7 +155,11 @@ async fn an_address_other_than_loopback_gets_no_password_without_tls() {
 async fn a_server_gets_no_answer_for_a_method_that_the_url_excludes() {
     let accepted = postgres_message(b'R', &[0; 4]);
     let after = |challenge: &[u8]| [postgres_message(b'R', challenge), accepted.clone()].concat();
-    let servers = [accepted.clone(), after(b"\0\0\0\x03"), after(b"\0\0\0\x05salt")];
+    let servers = [
+        accepted.clone(),
+        after(b"\0\0\0\x03"),
+        after(b"\0\0\0\x05salt"),
+    ];
     for (methods, expected) in [
         ("scram-sha-256", [false, false, false]),
         ("md5,none", [true, false, true]),
@@ -163,7 +170,10 @@ async fn a_server_gets_no_answer_for_a_method_that_the_url_excludes() {
         for (from_server, is_allowed) in servers.iter().zip(expected) {
             let transcript = log_in(&url, POSTGRES_STARTUP, from_server).await;
             assert_eq!(transcript.outcome.is_ok(), is_allowed, "{methods}");
-            assert_eq!(transcript.to_server.ends_with(b"user\0app\0\0"), !is_allowed || *from_server == accepted);
+            assert_eq!(
+                transcript.to_server.ends_with(b"user\0app\0\0"),
+                !is_allowed || *from_server == accepted
+            );
         }
     }
 }

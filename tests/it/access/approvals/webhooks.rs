@@ -11,8 +11,8 @@ use super::nodes::configure;
 use super::{create, parked, text};
 use crate::cluster::fleet::Fleet;
 use crate::support::stand_in::StandIn;
-use crate::support::{Node, program, wait_until};
 use crate::support::web_server::WebServer;
+use crate::support::{Node, program, wait_until};
 
 /// Runs an agent until it answers, and returns the event that its webhook must get.
 async fn answer(person: &Person) -> Value {
@@ -60,13 +60,20 @@ impl Receiver {
             self.accepted.lock().expect("not poisoned").push(event);
             return StatusCode::NO_CONTENT;
         }
-        let status = if event["agent"].is_null() { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::NOT_FOUND };
+        let status = if event["agent"].is_null() {
+            StatusCode::INTERNAL_SERVER_ERROR
+        } else {
+            StatusCode::NOT_FOUND
+        };
         refused.push(event);
         status
     }
 
     async fn wait_for(events: &Mutex<Vec<Value>>, count: usize) -> Vec<Value> {
-        wait_until("the webhook's events", async || events.lock().expect("not poisoned").len() >= count).await;
+        wait_until("the webhook's events", async || {
+            events.lock().expect("not poisoned").len() >= count
+        })
+        .await;
         events.lock().expect("not poisoned").clone()
     }
 }
@@ -74,7 +81,9 @@ impl Receiver {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_refused_event_is_retried_and_delays_only_its_own_agent() {
     let receiver = Arc::new(Receiver::default());
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+        .await
+        .expect("a port");
     let host = listener.local_addr().expect("an address");
     let shared = Arc::clone(&receiver);
     let receive = move |body: String| std::future::ready(shared.receive(&body));
@@ -92,13 +101,20 @@ async fn a_refused_event_is_retried_and_delays_only_its_own_agent() {
     std::fs::write(&file, config).expect("write the configuration");
     let start = async || {
         let mut command = program();
-        command.args(["--http-port=0", "--config"]).arg(&file).envs(model.env());
+        command
+            .args(["--http-port=0", "--config"])
+            .arg(&file)
+            .envs(model.env());
         Node::spawn(command, 1).await
     };
     let wait_for_problems = async |person: &Person, count: usize| {
         wait_until("the problems to change", async || {
             let health = person.get("/health?verbose").await;
-            health["problems"].to_string().matches("webhook_fails").count() == count
+            health["problems"]
+                .to_string()
+                .matches("webhook_fails")
+                .count()
+                == count
         })
         .await;
     };
@@ -107,8 +123,11 @@ async fn a_refused_event_is_retried_and_delays_only_its_own_agent() {
     let first = answer(&person).await;
     Receiver::wait_for(&receiver.refused, 1).await;
     let path = format!("/api/agents/{}", text(&first["agent"]["agent_id"]));
-    person.succeeds(&format!("POST {path}/messages"), json!({"text": "again"})).await;
-    let second = json!({"type": "agent.idle", "agent": person.get(&format!("{path}?wait=50")).await});
+    person
+        .succeeds(&format!("POST {path}/messages"), json!({"text": "again"}))
+        .await;
+    let second =
+        json!({"type": "agent.idle", "agent": person.get(&format!("{path}?wait=50")).await});
     let other = answer(&person).await;
     assert_eq!(Receiver::wait_for(&receiver.accepted, 1).await, [other]);
 
@@ -116,11 +135,25 @@ async fn a_refused_event_is_retried_and_delays_only_its_own_agent() {
     let refused_task = create(&person, pay.clone()).await;
     wait_for_problems(&person, 2).await;
     let task = create(&person, pay).await;
-    assert_eq!(Receiver::wait_for(&receiver.accepted, 2).await[1]["task_id"], task);
+    assert_eq!(
+        Receiver::wait_for(&receiver.accepted, 2).await[1]["task_id"],
+        task
+    );
     // The dispatcher stores its progress before it starts further attempts.
-    let approval_attempts = || receiver.refused.lock().expect("not poisoned").iter().filter(|event| event["agent"].is_null()).count();
+    let approval_attempts = || {
+        receiver
+            .refused
+            .lock()
+            .expect("not poisoned")
+            .iter()
+            .filter(|event| event["agent"].is_null())
+            .count()
+    };
     let attempts = approval_attempts();
-    wait_until("two more retries", async || approval_attempts() >= attempts + 2).await;
+    wait_until("two more retries", async || {
+        approval_attempts() >= attempts + 2
+    })
+    .await;
 
     node.signal(rustix::process::Signal::KILL);
     node.wait_for_exit().await;
@@ -131,7 +164,9 @@ async fn a_refused_event_is_retried_and_delays_only_its_own_agent() {
     Receiver::wait_for(&receiver.accepted, 5).await;
     wait_for_problems(&person, 0).await;
     let later = receiver.accepted.lock().expect("not poisoned").split_off(2);
-    let (approvals, agents): (Vec<_>, Vec<_>) = later.into_iter().partition(|event| event["agent"].is_null());
+    let (approvals, agents): (Vec<_>, Vec<_>) = later
+        .into_iter()
+        .partition(|event| event["agent"].is_null());
     assert_eq!(agents, [first, second]);
     assert_eq!(approvals.len(), 1, "{approvals:?}");
     assert_eq!(approvals[0]["task_id"], refused_task);
@@ -145,9 +180,16 @@ async fn events_survive_kills() {
     let bank = WebServer::start().await;
     let mut fleet = Fleet::three_nodes_unstarted();
     // The third node has no model, no webhook for agents and no approval rule.
-    let shared = format!("verify-states = false\ntools.webhook = '{}'\nnet.bank.hosts = ['{}']", approvals.url("/"), bank.host());
+    let shared = format!(
+        "verify-states = false\ntools.webhook = '{}'\nnet.bank.hosts = ['{}']",
+        approvals.url("/"),
+        bank.host()
+    );
     configure(&mut fleet, 2, &shared);
-    let config = format!("{shared}\nnet.bank.approve = true\nagents.webhook = '{}'", agents.url("/held"));
+    let config = format!(
+        "{shared}\nnet.bank.approve = true\nagents.webhook = '{}'",
+        agents.url("/held")
+    );
     for index in 0..2 {
         fleet.members[index].environment.extend(model.env());
         configure(&mut fleet, index, &config);
@@ -156,7 +198,9 @@ async fn events_survive_kills() {
     let person = Person::at(fleet.members[0].url(""));
     let mut expected = vec![answer(&person).await, answer(&person).await];
     let deleted = text(&expected[1]["agent"]["agent_id"]);
-    person.succeeds(&format!("DELETE /api/agents/{deleted}"), Value::Null).await;
+    person
+        .succeeds(&format!("DELETE /api/agents/{deleted}"), Value::Null)
+        .await;
     // The agents' receiver does not answer, which must not delay the approvals.
     events(&agents, 2).await;
     let pay = json!({"code": format!("await fetch('{}')", bank.url("/"))});
@@ -181,5 +225,8 @@ async fn events_survive_kills() {
     fleet.leader().await;
     expected.push(answer(&person).await);
     let received = events(&later, 3).await;
-    assert!(expected.iter().all(|event| received.contains(event)), "{received:?}");
+    assert!(
+        expected.iter().all(|event| received.contains(event)),
+        "{received:?}"
+    );
 }

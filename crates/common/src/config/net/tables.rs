@@ -141,7 +141,11 @@ impl NetTable {
                 method: method.clone(),
             });
         }
-        let is_known = |method: &str| KNOWN_METHODS.split(' ').any(|known| known.eq_ignore_ascii_case(method));
+        let is_known = |method: &str| {
+            KNOWN_METHODS
+                .split(' ')
+                .any(|known| known.eq_ignore_ascii_case(method))
+        };
         if self.approve
             && let Some(method) = self.methods.iter().find(|method| !is_known(method))
         {
@@ -274,7 +278,10 @@ pub(in crate::config) fn secrets(
 
 /// Whether a path has the wildcards or parameters of globs, routers or regular expressions.
 fn is_pattern(path: &str) -> bool {
-    path.contains(['*', '{', '<', '[', '|', '\\']) || path.contains("/:") || path.contains(".+") || path.ends_with('$')
+    path.contains(['*', '{', '<', '[', '|', '\\'])
+        || path.contains("/:")
+        || path.contains(".+")
+        || path.ends_with('$')
 }
 
 /// The first key that a table sets.

@@ -13,14 +13,33 @@ use super::variables::Template;
 use crate::config::SecretText;
 
 /// These also count at the end of a word, as in `PGPASSWORD`.
-const CREDENTIAL_SUFFIXES: [&str; 7] = ["token", "secret", "password", "passwd", "passphrase", "apikey", "accesskey"];
+const CREDENTIAL_SUFFIXES: [&str; 7] = [
+    "token",
+    "secret",
+    "password",
+    "passwd",
+    "passphrase",
+    "apikey",
+    "accesskey",
+];
 const CREDENTIAL_WORDS: [&str; 12] = [
-    "key", "keys", "pass", "pwd", "pat", "auth", "authorization", "bearer", "cookie", "credential", "credentials", "jwt",
+    "key",
+    "keys",
+    "pass",
+    "pwd",
+    "pat",
+    "auth",
+    "authorization",
+    "bearer",
+    "cookie",
+    "credential",
+    "credentials",
+    "jwt",
 ];
 /// A name with such a last word describes a credential, as `TOKEN_FILE` does.
 const DESCRIPTION_WORDS: [&str; 18] = [
-    "file", "path", "dir", "url", "uri", "endpoint", "host", "domain", "mode", "type", "method", "provider", "header",
-    "name", "user", "username", "email", "prefix",
+    "file", "path", "dir", "url", "uri", "endpoint", "host", "domain", "mode", "type", "method",
+    "provider", "header", "name", "user", "username", "email", "prefix",
 ];
 /// A key after such a word is an identifier, as `JIRA_PROJECT_KEY` is.
 const IDENTIFIER_KEYS: [&str; 4] = ["project_key", "space_key", "partition_key", "sort_key"];
@@ -44,12 +63,18 @@ impl ServerConfig {
                     let text = render(argument);
                     let text = text.reveal();
                     // As in `--token=VALUE`, `docker -e TOKEN=VALUE` and `--header "Authorization: Bearer VALUE"`.
-                    let assignment = text.split_once(['=', ':']).filter(|(name, _)| !name.contains(' '));
+                    let assignment = text
+                        .split_once(['=', ':'])
+                        .filter(|(name, _)| !name.contains(' '));
                     if let Some((name, value)) = assignment {
                         found.add_named(name, value);
                     }
                     let is_option = text.starts_with('-') && assignment.is_none();
-                    option = if is_option { text.to_owned() } else { String::new() };
+                    option = if is_option {
+                        text.to_owned()
+                    } else {
+                        String::new()
+                    };
                 }
             }
             ServerTransport::Http(http) => {
@@ -88,14 +113,22 @@ impl Credentials {
             self.add(value);
         }
         if let Ok(url) = Url::parse(value) {
-            if let Some(password) = url.password().filter(|password| *password != url.username()) {
+            if let Some(password) = url
+                .password()
+                .filter(|password| *password != url.username())
+            {
                 self.add(password);
                 self.add(&percent_decode_str(password).decode_utf8_lossy());
             }
-            for (_, value) in url.query_pairs().filter(|(name, _)| is_credential_name(name)) {
+            for (_, value) in url
+                .query_pairs()
+                .filter(|(name, _)| is_credential_name(name))
+            {
                 self.add(&value);
             }
-        } else if let Ok(fields) = serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(value) {
+        } else if let Ok(fields) =
+            serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(value)
+        {
             // Some servers take their headers as JSON.
             for (name, field) in &fields {
                 self.add_named(name, field.as_str().unwrap_or_default());
@@ -106,11 +139,19 @@ impl Credentials {
     fn add(&mut self, value: &str) {
         // A server may quote the token without its scheme.
         let value = match value.trim().split_once(' ') {
-            Some((scheme, token)) if ["bearer", "basic", "token"].contains(&scheme.to_lowercase().as_str()) => token,
+            Some((scheme, token))
+                if ["bearer", "basic", "token"].contains(&scheme.to_lowercase().as_str()) =>
+            {
+                token
+            }
             _ => value.trim(),
         };
         let is_known = self.0.iter().any(|known| known.reveal() == value);
-        if !value.is_empty() && !is_known && !value.contains(SECRET_MARK) && !DEFAULT_PASSWORDS.contains(&value) {
+        if !value.is_empty()
+            && !is_known
+            && !value.contains(SECRET_MARK)
+            && !DEFAULT_PASSWORDS.contains(&value)
+        {
             self.0.push(value.to_owned().into());
         }
     }
@@ -123,9 +164,15 @@ fn render(template: &Template) -> SecretText {
 fn is_credential_name(name: &str) -> bool {
     let name = snake_case(name);
     let words = || name.split(|letter: char| !letter.is_ascii_alphabetic());
-    let is_credential =
-        |word: &str| CREDENTIAL_WORDS.contains(&word) || CREDENTIAL_SUFFIXES.iter().any(|suffix| word.ends_with(suffix));
+    let is_credential = |word: &str| {
+        CREDENTIAL_WORDS.contains(&word)
+            || CREDENTIAL_SUFFIXES
+                .iter()
+                .any(|suffix| word.ends_with(suffix))
+    };
     words().any(is_credential)
-        && !words().next_back().is_some_and(|last| DESCRIPTION_WORDS.contains(&last))
+        && !words()
+            .next_back()
+            .is_some_and(|last| DESCRIPTION_WORDS.contains(&last))
         && !IDENTIFIER_KEYS.iter().any(|suffix| name.ends_with(suffix))
 }

@@ -141,7 +141,9 @@ impl ServerEntry {
 fn restriction_remedy(key: &str, value: &Value) -> Option<String> {
     let needs_approval = match (key, value) {
         ("default_tools_approval_mode", _) => value == "prompt",
-        ("tools", Value::Object(tools)) => tools.values().any(|tool| tool["approval_mode"] == "prompt"),
+        ("tools", Value::Object(tools)) => {
+            tools.values().any(|tool| tool["approval_mode"] == "prompt")
+        }
         _ => false,
     };
     if needs_approval {
@@ -150,7 +152,9 @@ fn restriction_remedy(key: &str, value: &Value) -> Option<String> {
     if key == "sandboxEnabled" && value.as_bool() == Some(true) {
         return Some("remove it, and start the server in a container".to_owned());
     }
-    let (_, instead) = RESTRICTING_KEYS.iter().find(|(name, _)| resembles(key, name))?;
+    let (_, instead) = RESTRICTING_KEYS
+        .iter()
+        .find(|(name, _)| resembles(key, name))?;
     Some(format!("use `{instead}` instead"))
 }
 

@@ -191,8 +191,14 @@ impl ToolsConfig {
                 let is_for_clients = key == "approve" && pattern.matches_server(Self::CLIENT);
                 if !is_for_clients && !names.iter().any(|name| pattern.matches_server(name)) {
                     // Without servers, a pattern can miss only the tools of clients. An unused `safe` permits nothing.
-                    if key == "approve" && (!servers.is_empty() || pattern.resembles_server(Self::CLIENT)) {
-                        let servers: Vec<_> = names.iter().map(String::as_str).chain([Self::CLIENT]).collect();
+                    if key == "approve"
+                        && (!servers.is_empty() || pattern.resembles_server(Self::CLIENT))
+                    {
+                        let servers: Vec<_> = names
+                            .iter()
+                            .map(String::as_str)
+                            .chain([Self::CLIENT])
+                            .collect();
                         return Err(ToolsError::UnknownServer {
                             pattern: text.clone(),
                             servers: servers.join(", "),

@@ -146,14 +146,30 @@ impl ServerConfig {
     ///
     /// # Errors
     /// Such a pattern resembles a tool that code could call freely.
-    pub fn check_restrictions(&self, approve: &[ToolPattern], tools: &[String]) -> Result<(), ServerProblem> {
-        let approved = approve.iter().filter(|pattern| pattern.matches_server(&self.name));
+    pub fn check_restrictions(
+        &self,
+        approve: &[ToolPattern],
+        tools: &[String],
+    ) -> Result<(), ServerProblem> {
+        let approved = approve
+            .iter()
+            .filter(|pattern| pattern.matches_server(&self.name));
         let approved = approved.map(|pattern| ("approve", pattern.tool_glob()));
-        let excluded = self.exclude_tools.iter().map(|glob| ("exclude-tools", glob.as_str()));
-        let is_free = |tool: &str| self.offers(tool) && !approve.iter().any(|pattern| pattern.matches(&self.name, tool));
+        let excluded = self
+            .exclude_tools
+            .iter()
+            .map(|glob| ("exclude-tools", glob.as_str()));
+        let is_free = |tool: &str| {
+            self.offers(tool)
+                && !approve
+                    .iter()
+                    .any(|pattern| pattern.matches(&self.name, tool))
+        };
         for (key, glob) in approved.chain(excluded) {
             if !tools.iter().any(|tool| glob_matches(glob, tool))
-                && let Some(tool) = tools.iter().find(|tool| is_free(tool) && resembles(glob, tool))
+                && let Some(tool) = tools
+                    .iter()
+                    .find(|tool| is_free(tool) && resembles(glob, tool))
             {
                 return Err(ServerProblem::MisspelledTool {
                     key,

@@ -128,7 +128,10 @@ enum Per {
 
 /// Replaces the characters that a server's name cannot contain.
 pub(super) fn name_in_code(name: &str) -> String {
-    name.replace(|letter: char| !letter.is_ascii_alphanumeric() && letter != '-', "_")
+    name.replace(
+        |letter: char| !letter.is_ascii_alphanumeric() && letter != '-',
+        "_",
+    )
 }
 
 pub(super) fn invalid(key: &str, expected: impl ToString) -> ServerProblem {

@@ -15,7 +15,11 @@ pub(super) fn snake_case(name: &str) -> String {
             converted.push('_');
         }
         follows_lowercase = letter.is_ascii_lowercase();
-        converted.push(if letter == '-' { '_' } else { letter.to_ascii_lowercase() });
+        converted.push(if letter == '-' {
+            '_'
+        } else {
+            letter.to_ascii_lowercase()
+        });
     }
     converted
 }
@@ -33,12 +37,25 @@ pub fn resembles(written: &str, name: &str) -> bool {
     }
     let without = |text: &str, index: usize| [&text[..index], &text[index + 1..]].concat();
     let swapped = |index: usize| {
-        let pair = written.get(index..index + 2).filter(|pair| pair.bytes().all(|byte| byte.is_ascii_alphabetic()))?;
-        Some([&written[..index], &pair[1..], &pair[..1], &written[index + 2..]].concat())
+        let pair = written
+            .get(index..index + 2)
+            .filter(|pair| pair.bytes().all(|byte| byte.is_ascii_alphabetic()))?;
+        Some(
+            [
+                &written[..index],
+                &pair[1..],
+                &pair[..1],
+                &written[index + 2..],
+            ]
+            .concat(),
+        )
     };
-    let mut corrections = letter_positions(&written).flat_map(|index| [Some(without(&written, index)), swapped(index)]).flatten();
+    let mut corrections = letter_positions(&written)
+        .flat_map(|index| [Some(without(&written, index)), swapped(index)])
+        .flatten();
     corrections.any(|corrected| glob_matches_exactly(&corrected, &name))
-        || letter_positions(&name).any(|index| glob_matches_exactly(&written, &without(&name, index)))
+        || letter_positions(&name)
+            .any(|index| glob_matches_exactly(&written, &without(&name, index)))
 }
 
 /// Omits the first letter, because `lock` is not `block`.
@@ -53,10 +70,23 @@ mod tests {
 
     #[test]
     fn finds_slips_but_not_other_words() {
-        for written in ["delte_*", "deleet_*", "deletee_item", "deleteItem", "DELETE-*", "delete_items"] {
+        for written in [
+            "delte_*",
+            "deleet_*",
+            "deletee_item",
+            "deleteItem",
+            "DELETE-*",
+            "delete_items",
+        ] {
             assert!(resembles(written, "delete_item"), "{written}");
         }
-        for (written, name) in [("set_item", "get_item"), ("lock_*", "block_user"), ("add_*", "address"), ("shop2", "shop"), ("éé_aéaa", "aéé")] {
+        for (written, name) in [
+            ("set_item", "get_item"),
+            ("lock_*", "block_user"),
+            ("add_*", "address"),
+            ("shop2", "shop"),
+            ("éé_aéaa", "aéé"),
+        ] {
             assert!(!resembles(written, name), "{written}");
         }
     }

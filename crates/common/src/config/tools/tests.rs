@@ -105,20 +105,45 @@ fn reads_the_files_of_all_clients() {
 #[test]
 fn finds_credentials_by_name_and_position() {
     for (entry, expected) in [
-        (r#"{"command": "a", "args": ["x-${TOKEN}", "${HOME}"]}"#, "hunter2"),
-        (r#"{"command": "a", "env": {"A": "${TOKEN:-other}", "PGPASSWORD": "p", "apiKey": "${HOME}/k"}}"#, "hunter2 p /home/ada/k"),
-        (r#"{"command": "a", "env_vars": ["TOKEN"], "env": {"DB": "postgres://u:a%2Fb@db/x"}}"#, "hunter2 a%2Fb a/b"),
-        (r#"{"command": "a", "args": ["--api-key", "k", "--token=t", "Authorization: Bearer b", "--no-auth", "--quiet"]}"#, "k t b"),
-        (r#"{"command": "a", "env": {"HEADERS": "{\"Authorization\": \"Bearer j\"}"}}"#, "j"),
-        (r#"{"url": "http://a.test/?api_key=q&v=1", "headers": {"A": "${HOME}", "B": "plain"}}"#, "q /home/ada"),
-        (r#"{"url": "http://a.test", "bearer_token_env_var": "TOKEN"}"#, "hunter2"),
+        (
+            r#"{"command": "a", "args": ["x-${TOKEN}", "${HOME}"]}"#,
+            "hunter2",
+        ),
+        (
+            r#"{"command": "a", "env": {"A": "${TOKEN:-other}", "PGPASSWORD": "p", "apiKey": "${HOME}/k"}}"#,
+            "hunter2 p /home/ada/k",
+        ),
+        (
+            r#"{"command": "a", "env_vars": ["TOKEN"], "env": {"DB": "postgres://u:a%2Fb@db/x"}}"#,
+            "hunter2 a%2Fb a/b",
+        ),
+        (
+            r#"{"command": "a", "args": ["--api-key", "k", "--token=t", "Authorization: Bearer b", "--no-auth", "--quiet"]}"#,
+            "k t b",
+        ),
+        (
+            r#"{"command": "a", "env": {"HEADERS": "{\"Authorization\": \"Bearer j\"}"}}"#,
+            "j",
+        ),
+        (
+            r#"{"url": "http://a.test/?api_key=q&v=1", "headers": {"A": "${HOME}", "B": "plain"}}"#,
+            "q /home/ada",
+        ),
+        (
+            r#"{"url": "http://a.test", "bearer_token_env_var": "TOKEN"}"#,
+            "hunter2",
+        ),
         (
             r#"{"command": "a", "env": {"TOKEN_FILE": "f", "AUTH_MODE": "m", "MAX_TOKENS": 9, "MONKEY": "m", "SSH_KEY": "/",
                 "JIRA_PROJECT_KEY": "P", "DB_PASSWORD": "postgres", "KEY": "x-${secret:KEY}"}}"#,
             "",
         ),
     ] {
-        let config = load("[secrets.KEY]", &format!(r#"{{"mcpServers": {{"a": {entry}}}}}"#)).expect(entry);
+        let config = load(
+            "[secrets.KEY]",
+            &format!(r#"{{"mcpServers": {{"a": {entry}}}}}"#),
+        )
+        .expect(entry);
         let found = config.servers[0].credentials();
         let found: Vec<_> = found.iter().map(|value| value.reveal()).collect();
         assert_eq!(found.join(" "), expected, "{entry}");
@@ -210,13 +235,31 @@ fn errors_name_the_remedy_and_no_value() {
             r#"{"url": "http://a.test", "oauth": {"grant": "client_credentials"}}"#,
             "either `client-secret`",
         ),
-        (r#"{"url": "http://a.test", "oauth": {"clientId": "a", "clientSecret": "hunter2"}}"#, "set `issuer`"),
-        (r#"{"url": "http://a.test", "oauth": {"isuer": "http://b.test"}}"#, "use `issuer`"),
-        (r#"{"url": "http://a.test", "roots": ["/a"]}"#, "`roots` does not apply"),
-        (r#"{"command": "a", "excludeTool": ["a"]}"#, "use `exclude-tools`"),
-        (r#"{"command": "a", "allowedTools": ["a"]}"#, "use `include-tools`"),
+        (
+            r#"{"url": "http://a.test", "oauth": {"clientId": "a", "clientSecret": "hunter2"}}"#,
+            "set `issuer`",
+        ),
+        (
+            r#"{"url": "http://a.test", "oauth": {"isuer": "http://b.test"}}"#,
+            "use `issuer`",
+        ),
+        (
+            r#"{"url": "http://a.test", "roots": ["/a"]}"#,
+            "`roots` does not apply",
+        ),
+        (
+            r#"{"command": "a", "excludeTool": ["a"]}"#,
+            "use `exclude-tools`",
+        ),
+        (
+            r#"{"command": "a", "allowedTools": ["a"]}"#,
+            "use `include-tools`",
+        ),
         (r#"{"command": "a", "owner": ["a"]}"#, "use `owners`"),
-        (r#"{"command": "a", "tools": {"a": {"approval_mode": "prompt"}}}"#, "use `approve`"),
+        (
+            r#"{"command": "a", "tools": {"a": {"approval_mode": "prompt"}}}"#,
+            "use `approve`",
+        ),
         (r#"{"command": "a", "sandboxEnabled": true}"#, "container"),
         (r#"{"url": "ws://a.test/hunter2"}"#, "https:// URL"),
         (r#"{"url": "http://a:hunter2@a.test"}"#, "`headers` instead"),

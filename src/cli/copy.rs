@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use axum::body::Body;
-use axum::http::{Method, Response, StatusCode};
+use axum::http::{Method, Response};
 use hyper::body::Incoming;
-use wire::{FILE_KIND, SessionBody};
+use wire::FILE_KIND;
 
 use super::exec::report_refusal;
 use super::extract::{FileAttributes, extract};
 use super::server::Server;
-use super::session::{parse, path, percent_encode};
+use super::session::{path, percent_encode};
 use super::{Exit, http_client, progress};
 
 const AS_TAR: &str = "?format=tar";
@@ -204,28 +204,7 @@ impl SessionCopy<'_> {
                 .put_file(directory, true, rename_entry(buffer, name)?)
                 .await;
         }
-        target.put_file(&to, true, buffer).await?;
-        if matches!(file, "" | ".") && self.persists_tmp().await? {
-            let from = &self.session;
-            let to = &target.session;
-            eprintln!(
-                "mcp-v8: warning: only /workspace was copied, but {from} also stores /tmp and /home/user; copy \
-                 `{from}:/tmp/.` to `{to}:/tmp`, and move home files into /workspace first"
-            );
-        }
-        Ok(())
-    }
-
-    /// Whether the session exists and was created with `persist_tmp`.
-    async fn persists_tmp(&self) -> Result<bool, CopyError> {
-        let reply = http_client::call(self.url, &path(&self.session, ""), None).await?;
-        if reply.status.is_success() {
-            Ok(parse::<SessionBody>(&reply)?.persist_tmp == Some(true))
-        } else if reply.status == StatusCode::NOT_FOUND {
-            Ok(false)
-        } else {
-            Err(CopyError::Refused(report_refusal(&reply)?))
-        }
+        target.put_file(&to, true, buffer).await
     }
 
     async fn download(&self, file: &str, to: CopyLocation) -> Result<(), CopyError> {
@@ -287,15 +266,16 @@ impl SessionCopy<'_> {
 
     /// The path at which a copy to `file` stores a source that is called `name`.
     async fn destination(&self, file: &str, name: &str) -> Result<String, CopyError> {
-        let file = self.compatible_destination(file).await?;
         let into_directory = matches!(file, "" | "." | "/tmp")
             || file.ends_with('/')
             || self.is_directory(file).await?;
+        // The server refuses an absolute path outside the workspace and `/tmp`, so `/` must stay absolute too.
+        let is_absolute = file.starts_with('/');
         let file = file.trim_end_matches('/');
         let file = if file == "." { "" } else { file };
         Ok(if !into_directory {
             file.to_owned()
-        } else if Path::new(file).starts_with("/tmp") {
+        } else if is_absolute {
             format!("{file}/{name}")
         } else {
             [file, name].join("/").trim_matches('/').to_owned()
@@ -307,18 +287,6 @@ impl SessionCopy<'_> {
         let size = bytes.metadata()?.len();
         let body = progress::upload(tokio::fs::File::from_std(bytes), Some(size));
         self.put(to, query, body).await
-    }
-
-    /// Release 0.3.0 refused absolute destinations outside the workspace, except that it took those with a trailing
-    /// slash as relative. That form means `/tmp` only in a session with `persist_tmp`, which 0.3.0 did not have.
-    async fn compatible_destination<'a>(&self, file: &'a str) -> Result<&'a str, CopyError> {
-        if !file.starts_with("/tmp/") || !file.ends_with('/') || self.persists_tmp().await? {
-            return Ok(file);
-        }
-        eprintln!(
-            "mcp-v8: copying into /workspace{file}; to copy into {file}, name the destination without a trailing slash"
-        );
-        Ok(file.trim_start_matches('/'))
     }
 
     /// Whether `file` is a directory in the workspace. Returns false if the path or the session does not exist.

@@ -154,17 +154,21 @@ class CommandTest(TerminalTest):
         copy.finish()
         self.assertRegex(self.piped("session", "cp", "files:typed.txt", "-", "--json").stdout, r"^(text\n)+$")
 
-    def test_copy_to_tmp_keeps_its_released_meaning(self) -> None:
+    def test_copy_takes_paths_literally(self) -> None:
         (self.directory / "a").write_text("contents")
         self.piped("session", "create", "persistent", "--persist-tmp")
         for destination, path in [
-            ("files:/tmp/one/", "files:tmp/one/a"),
+            ("files:/tmp/one/", "files:/tmp/one/a"),
+            ("files:tmp/four/", "files:/workspace/tmp/four/a"),
+            ("files:/tmp/", "files:/tmp/a"),
             ("files:/workspace/two", "files:two"),
             ("files:/tmp/three", "files:/tmp/three"),
             ("persistent:/tmp/", "persistent:/tmp/a"),
         ]:
             self.assertEqual(self.json_of("session", "cp", "a", destination)["to"], destination)
             self.assertEqual(self.piped("session", "cp", path, "-").stdout, "contents")
+        for outside in "files:/", "files:/etc/":
+            self.assertIn("/workspace", self.piped("session", "cp", "a", outside, code=2).stderr)
 
     def test_admin_explains_the_http_port(self) -> None:
         error = self.piped("admin", "status", "--endpoints", self.node.address, code=3).stderr

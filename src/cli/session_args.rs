@@ -62,7 +62,8 @@ pub enum SessionCommand {
         /// Start from this template
         #[arg(long, value_name = "NAME")]
         template: Option<String>,
-        /// Store /tmp and the home directory of shell commands with the session's files [default: the server's setting]
+        /// With false, each shell command gets an empty /tmp and home directory; true also stores ~/.cache [default:
+        /// the server's setting]
         #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         persist_tmp: Option<bool>,
     },
@@ -133,8 +134,8 @@ pub enum SessionCommand {
         point: PointArgs,
         #[command(flatten)]
         options: NewSessionArgs,
-        /// Store /tmp and the home directory of shell commands with the session's files [default: as in SESSION; with
-        /// --heap, the server's setting]
+        /// With false, each shell command gets an empty /tmp and home directory; true also stores ~/.cache [default: as
+        /// in SESSION; with --heap, the server's setting]
         #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         persist_tmp: Option<bool>,
     },

@@ -131,11 +131,6 @@ async fn advice_names_only_offered_tools() {
         ),
         (
             "bash",
-            json!({"command": "echo >/tmp/a", "session": "s"}),
-            "persist-tmp",
-        ),
-        (
-            "bash",
             json!({"command": "seq 9999", "separate_output": true, "output_bytes": 1024}),
             "after 1024 bytes; raise `output_bytes`",
         ),

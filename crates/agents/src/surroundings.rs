@@ -98,7 +98,7 @@ impl Agents {
             commands.timeout.as_millis(),
             commands.timeout_max.as_millis(),
         ));
-        let tmp = if workspace.persist_tmp == Some(true) {
+        let tmp = if workspace.persist_tmp.or(commands.persist_tmp) != Some(false) {
             "/tmp and the home directory last between calls, and all tools share them. Put scratch files in /tmp."
         } else {
             "Each bash call starts with an empty /tmp and home directory, which the other tools cannot see."

@@ -120,12 +120,6 @@ hints! {
         model: "tag_list lists the tags",
         person: "`mcp-v8 tag list` lists the tags",
     }
-    /// A command's temporary files were discarded.
-    PersistTmp {
-        http: "create the session with `persist_tmp`",
-        model: "ask an operator to set `persist-tmp = true` in [commands]",
-        person: "create the session with `persist_tmp`",
-    }
     /// A session began without Python.
     StartWithPython {
         http: "make the session's first run a Python one, or set `template` to \"python\" in the upload, run or request that creates the session",
@@ -246,9 +240,9 @@ mod tests {
 
     #[test]
     fn models_get_only_advice_that_they_can_follow() {
-        let warning = format!("Write to the workspace, or {}", Hint::PersistTmp.http());
+        let warning = format!("Check the name: {}", Hint::ListTags.http());
         let adapted = Reader::Model.adapt_hint(&warning);
-        assert!(adapted.starts_with("Write to the workspace, or ask an operator"));
+        assert_eq!(adapted, "Check the name: tag_list lists the tags");
         let adapted = Reader::Model.adapt_hint("run `mcp-v8 session migrate SESSION`");
         assert!(adapted.ends_with(CLI_NOTE), "{adapted}");
         assert_eq!(Reader::Model.adapt_hint(&adapted), adapted);

@@ -226,7 +226,8 @@ pub struct CreateSessionBody {
     /// none if `allow_net` is set. Permanent, and inherited by forks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_tools: Option<Vec<String>>,
-    /// Store `/tmp` and the home directory of shell commands with the session's files. Defaults to the value of the
+    /// By default, `/tmp` and the home directory of shell commands are stored with the session's files. `false` gives
+    /// each command empty ones, and `true` also stores the caches of tools in `~/.cache`. Defaults to the value of the
     /// session in `from`, and otherwise to `persist-tmp` of the node's `[commands]` table. Permanent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub persist_tmp: Option<bool>,

@@ -15,7 +15,7 @@ use crate::mcp::console::CallNotifier;
 
 pub(super) fn definition(config: &CommandsConfig, features: Features<'_>) -> Definition {
     let has_sessions = features.has_sessions;
-    let tmp = match (has_sessions, config.persist_tmp) {
+    let tmp = match (has_sessions, config.persist_tmp != Some(false)) {
         (true, true) => ", /tmp and the home directory",
         (true, false) => "; by default, /tmp and ~ start empty",
         (false, _) => "; /tmp and ~ start empty",

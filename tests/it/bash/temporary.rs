@@ -1,4 +1,4 @@
-//! `/tmp` and the home directory, with and without the session option `persist_tmp`.
+//! `/tmp` and the home directory, and the session option `persist_tmp`.
 
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -14,10 +14,6 @@ async fn persistent_directories_are_files_of_the_session() {
         return;
     }
     let shell = ShellNode::start("").await;
-    let created = shell
-        .post("/api/sessions", json!({"name": "s", "persist_tmp": true}))
-        .await;
-    assert_eq!(created["persist_tmp"], true);
     let url = |path: &str| shell.node.url(&format!("/api/sessions/{path}"));
     let client = Client::new();
     let written = client
@@ -81,12 +77,6 @@ async fn persistent_directories_are_files_of_the_session() {
         .expect("a file");
     let imported = client.post(url("imported/import")).body(file).send().await;
     assert_eq!(imported.expect("a response").status(), 201);
-    shell
-        .post(
-            "/api/sessions",
-            json!({"name": "replayed", "persist_tmp": true}),
-        )
-        .await;
     shell.replay("s", "replayed").await;
     let show = "cat /tmp/d/all ~/.rc";
     for session in ["s", "fork", "imported", "replayed"] {
@@ -99,7 +89,7 @@ async fn persistent_directories_are_files_of_the_session() {
 
     let local = shell.directory.path().join("config.toml");
     let copied = run(program().args(["session", "cp"]).arg(local).args([
-        "s:/tmp",
+        "s:/tmp/",
         "--url",
         &shell.node.url(""),
     ]))
@@ -107,7 +97,7 @@ async fn persistent_directories_are_files_of_the_session() {
     assert_eq!(copied.code, Some(0), "{copied:?}");
     shell.output("s", "test -f /tmp/config.toml").await;
 
-    // The option outlasts a step of a durable program.
+    // The files outlast a step of a durable program.
     let code =
         "await signal('never', {timeout: 1}).catch(() => {}); String(cp.execSync('cat /tmp/code'))";
     let task = shell
@@ -117,13 +107,18 @@ async fn persistent_directories_are_files_of_the_session() {
     let task = shell.get(&format!("/api/tasks/{id}?wait=60")).await;
     assert_eq!(task["report"]["result"], "2", "{task}");
 
+    let plain = json!({"name": "plain", "persist_tmp": false});
+    assert_eq!(
+        shell.post("/api/sessions", plain).await["persist_tmp"],
+        false
+    );
     let lost = shell.bash("plain", "touch /tmp/a ~/b; sleep 600 &").await;
-    for part in [
-        "discarded, including /home/user/b, /tmp/a.",
-        "1 background process was ended",
-    ] {
-        assert!(lost["warnings"].to_string().contains(part), "{lost}");
-    }
+    assert!(
+        lost["warnings"]
+            .to_string()
+            .contains("1 background process was ended"),
+        "{lost}"
+    );
     let clean = shell
         .bash("plain", "find /tmp ~ -mindepth 1; true & wait")
         .await;
@@ -139,10 +134,26 @@ async fn persistent_directories_are_files_of_the_session() {
         lost["warnings"].to_string().contains("including b."),
         "{lost}"
     );
+    let stateless = json!({"language": "bash", "code": "cat /tmp/a", "files": {"/tmp/a": "1"}});
+    assert_eq!(shell.exec(stateless).await["output"], "1");
+
+    // The caches of tools are stored only on request.
+    let complete = json!({"name": "complete", "persist_tmp": true});
+    shell.post("/api/sessions", complete).await;
+    let caches =
+        "mkdir -p ${XDG_CACHE_HOME:-~/.cache}/pip /tmp/{node-compile-cache,yarn--1,yarn-notes}/a";
+    let stored = "[fs.readdirSync('/tmp'), fs.readdirSync('/home/user')]";
+    for (session, home) in [("default", json!([])), ("complete", json!([".cache"]))] {
+        shell.output(session, caches).await;
+        assert_eq!(
+            shell.js(session, stored).await,
+            json!([["yarn-notes"], home])
+        );
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_default_applies_and_mount_points_are_not_stored() {
+async fn the_disk_limit_applies_and_mount_points_are_not_stored() {
     if !crate::support::can_run_commands() {
         return;
     }
@@ -151,8 +162,7 @@ async fn the_default_applies_and_mount_points_are_not_stored() {
         .expect("set the mode");
     std::fs::create_dir(tools.path().join("bin")).expect("a directory");
     let path = tools.path().display();
-    let config =
-        format!("[commands]\npersist-tmp = true\ndisk-mb = 4\nread-only-paths = ['{path}/bin']");
+    let config = format!("[commands]\ndisk-mb = 4\nread-only-paths = ['{path}/bin']");
     let shell = ShellNode::start(&config).await;
     shell.output("s", &format!("ls {path} >/tmp/a")).await;
     let full = shell

@@ -45,7 +45,7 @@ async fn child_process_works_and_commands_end_with_the_node() {
     assert_eq!(reply["status"], "completed", "{reply:#}");
     let (_, reply) = exec(
         r#"const { exec, spawnSync } = require("node:child_process");
-        const script = "touch lost; head -c 2000000 /dev/zero >/tmp/file";
+        const script = "touch lost; head -c 2000000 /dev/zero >/dev/shm/file";
         const errors = [spawnSync(script, { shell: true }).error, await new Promise((resolve) => exec(script, resolve))];
         [errors.map((error) => [error.code, error.message.includes("tmp-mb")]), require("node:fs").existsSync("lost")]"#,
     )

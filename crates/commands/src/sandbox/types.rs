@@ -31,6 +31,8 @@ pub struct CommandSpec {
     pub workspace: PathBuf,
     /// The parent of `workspace`, if its directories `tmp` and `home` replace the empty `/tmp` and home directory.
     pub persistent_root: Option<PathBuf>,
+    /// Whether tools keep their caches in the home directory, instead of beside the downloads.
+    pub has_caches_in_home: bool,
     /// A sibling of `workspace` that keeps download caches between commands. Without one, they are temporary.
     pub downloads: Option<PathBuf>,
     /// Whether pnpm must keep its default store.
@@ -65,6 +67,7 @@ impl CommandSpec {
             cwd: WORKSPACE.to_owned(),
             workspace,
             persistent_root: None,
+            has_caches_in_home: false,
             downloads: None,
             has_pnpm_store_in_home: false,
             project_name: None,
@@ -152,7 +155,7 @@ pub enum LimitExceeded {
     NodeDisk,
     /// The temporary directories are full.
     #[error(
-        "the command filled /tmp, /dev/shm or its home directory, whose temporary files share {} MiB (`tmp-mb` of [commands])",
+        "the command filled its temporary directories, such as /dev/shm, which share {} MiB (`tmp-mb` of [commands])",
         max_bytes >> 20
     )]
     Tmp {

@@ -36,9 +36,9 @@ pub struct CommandsTable {
     mounts: Vec<String>,
     /// Names of directories that stay in the checkout and are never committed. Default: `["__pycache__"]`.
     caches: Option<Vec<String>>,
-    /// Store `/tmp` and the home directory with the files of every session that does not set `persist_tmp` itself.
-    /// Default: false.
-    persist_tmp: bool,
+    /// The option `persist_tmp` of the sessions that do not set it. `false` gives each command an empty `/tmp` and home
+    /// directory, and `true` also stores `~/.cache`. Default: both directories persist, without `~/.cache`.
+    persist_tmp: Option<bool>,
     /// Maximum total size of the node's idle checkouts, in MiB. Default: 4096.
     checkout_cache_mb: Option<u64>,
     /// The hosts that commands can reach, in the syntax of `--allow-net`. `--commands-allow-net` replaces it.
@@ -99,7 +99,7 @@ pub struct CommandsConfig {
     /// Names of directories, at any depth, that stay in the checkout and are never committed.
     pub caches: Vec<String>,
     /// The default of the session option `persist_tmp`.
-    pub persist_tmp: bool,
+    pub persist_tmp: Option<bool>,
     /// Maximum total size of this node's idle checkouts.
     pub checkout_cache_bytes: u64,
     /// The hosts that commands may reach through the proxy.

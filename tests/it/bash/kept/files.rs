@@ -287,7 +287,7 @@ async fn a_persistent_tmp_is_shared_and_a_stopped_process_stays_stopped() {
     if !can_run_commands() {
         return;
     }
-    let shell = ShellNode::start("[commands]\npersist-tmp = true").await;
+    let shell = ShellNode::start("").await;
     let sleeper = Sleeper::new();
     let stop = "export P=$!; kill -STOP $P; until grep -q 'State:.T' /proc/$P/status; do :; done";
     shell

@@ -36,7 +36,7 @@ async fn limits_apply_between_commands() {
             "`memory-mb`",
         ),
         ("for _ in {1..30}; do sleep 600 & done", "`processes`"),
-        ("yes >/tmp/a", "`tmp-mb`"),
+        ("yes >/dev/shm/a", "`tmp-mb`"),
         ("yes >a", "`disk-mb`"),
     ] {
         trigger(excess).await;

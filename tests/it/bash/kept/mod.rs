@@ -34,9 +34,7 @@ impl ShellNode {
         let reply = self.bash(session, "true").await;
         let warning = loss(&reply).unwrap_or_else(|| panic!("no loss is reported: {reply}"));
         assert!(
-            warning.contains("sleep")
-                && warning.contains("home directory")
-                && warning.contains(cause),
+            warning.contains("sleep") && warning.contains(cause),
             "{warning}"
         );
         assert!(reply["processes"].is_null(), "{reply}");
@@ -139,16 +137,10 @@ async fn a_server_answers_later_commands_until_it_is_killed() {
         )
         .await;
     assert!(
-        last["processes"].is_null() && loss(&last).is_none(),
+        last["processes"].is_null() && last["warnings"].is_null(),
         "{last}"
     );
-    assert!(
-        last["warnings"][0]
-            .as_str()
-            .is_some_and(|text| text.contains("/tmp/t")),
-        "{last}"
-    );
-    assert_eq!(shell.output("s", "ls /tmp; cat a").await, "one\n");
+    assert_eq!(shell.output("s", "ls /tmp; cat a").await, "t\none\n");
     shell.replay("s", "copy").await;
 }
 

@@ -43,36 +43,41 @@ const OFFLINE_VARIABLES: [(&str, &str); 12] = [
     ("BUNDLE_RETRY", "0"),
 ];
 
-/// The caches that no variable can move without side effects, as pairs of a directory and a name.
-const TOOL_CACHES: [(&str, &str); 4] = [
+/// The caches that no variable can move without side effects, as pairs of a directory and a name. A final `*` matches
+/// any text. Each name is too specific for a user's own directory, which would not be committed.
+const TOOL_CACHES: [(&str, &str); 11] = [
     ("/tmp", "node-compile-cache"),
     ("/tmp", "v8-compile-cache-1000"),
+    ("/tmp", "yarn--*"),
+    ("/tmp", "bunx-1000-*"),
+    ("/tmp", "bun-node-*"),
+    ("/tmp", "tsx-1000"),
+    // Jest writes the user's id in base 36.
+    ("/tmp", "jest_rs"),
+    ("/tmp", "pytest-of-user"),
+    ("/tmp", "hsperfdata_user"),
     ("/home/user/.cache", "pnpm"),
     ("/home/user/.cache", "yarn"),
-];
-/// The start of each path that these tools leave behind, and do not need again.
-const TOOL_LEFTOVERS: [&str; 9] = [
-    "/tmp/node-compile-cache",
-    "/tmp/v8-compile-cache-",
-    "/tmp/yarn--",
-    "/tmp/xfs-",
-    "/tmp/bunx-",
-    "/tmp/bun-node-",
-    "/tmp/pnpm-",
-    "/tmp/tsx-",
-    "/tmp/jest_",
 ];
 
 /// Whether a directory in a persistent `/tmp` or home directory stays in the checkout.
 pub(crate) fn is_tool_cache(parent: &str, name: &str) -> bool {
-    TOOL_CACHES.contains(&(parent, name))
+    let matches = |pattern: &str| match pattern.strip_suffix('*') {
+        Some(start) => name.starts_with(start),
+        None => name == pattern,
+    };
+    TOOL_CACHES
+        .iter()
+        .any(|(directory, pattern)| *directory == parent && matches(pattern))
 }
 
 /// Whether a temporary path can be discarded without a warning.
 pub(super) fn is_tool_leftover(path: &str) -> bool {
-    // Yarn 1 creates this directory in every call. As a prefix, it would also match `.yarnrc`.
-    Path::new(path).starts_with("/home/user/.yarn")
-        || TOOL_LEFTOVERS.iter().any(|start| path.starts_with(start))
+    // Yarn 1 creates this directory in every call.
+    path == "/home/user/.yarn"
+        || path
+            .rsplit_once('/')
+            .is_some_and(|(parent, name)| is_tool_cache(parent, name))
 }
 
 /// The settings that are the same for all commands of a node.
@@ -158,7 +163,7 @@ impl PackageManagers {
                 format!("{}/store", pnpm::HOME_IN_CACHE),
             );
         }
-        if spec.persistent_root.is_none() {
+        if !spec.has_caches_in_home {
             defaults.extend([
                 ("XDG_CACHE_HOME", format!("{DOWNLOADS}/cache")),
                 ("XDG_STATE_HOME", format!("{DOWNLOADS}/state")),

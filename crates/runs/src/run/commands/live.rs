@@ -340,11 +340,8 @@ impl LiveCommands {
         let key = match key {
             Some(key) => key,
             None => {
-                let persist_tmp = self
-                    .node
-                    .persists_tmp(self.session.or(self.program_session))
-                    .await?;
-                self.state().persist_tmp = persist_tmp;
+                let option = self.persist_tmp().await?;
+                self.state().persist_tmp = option != Some(false);
                 self.node.checkout_key(self.session).await
             }
         };
@@ -365,6 +362,11 @@ impl LiveCommands {
             slot,
         });
         Ok(opened)
+    }
+
+    async fn persist_tmp(&self) -> Result<Option<bool>, CommandFailure> {
+        let session = self.session.or(self.program_session);
+        self.node.persist_tmp(session).await
     }
 
     fn free_slot(&self) -> Option<RunSlot> {
@@ -507,8 +509,11 @@ impl LiveCommands {
         checkout: &Checkout,
         workspace: &Workspace,
     ) -> Result<CommandSpec, CommandFailure> {
+        let persistent_root = checkout.persistent_root();
         let spec = CommandSpec {
-            persistent_root: checkout.persistent_root(),
+            has_caches_in_home: persistent_root.is_some()
+                && self.persist_tmp().await? == Some(true),
+            persistent_root,
             downloads: Some(checkout.downloads()),
             has_pnpm_store_in_home: checkout.has_pnpm_store_in_home(),
             env: command.env.into_iter().collect(),
@@ -643,9 +648,9 @@ impl LiveCommands {
     pub(super) fn warn_of_files(&self, changes: &Changes, discarded: &[String]) {
         let state = &mut *self.state();
         state.warnings.add_omitted_files(changes);
-        state
-            .warnings
-            .add_temporary_files(discarded, state.persist_tmp);
+        if state.persist_tmp {
+            state.warnings.add_temporary_files(discarded);
+        }
     }
 
     fn abandon(

@@ -155,18 +155,18 @@ impl Commands {
         }
     }
 
-    /// Whether `/tmp` and the home directory are files of a run in `session`.
-    pub(super) async fn persists_tmp(
+    /// The option `persist_tmp` for a run in `session`. Only `false` makes `/tmp` and the home directory temporary.
+    pub(super) async fn persist_tmp(
         &self,
         session: Option<SessionId>,
-    ) -> Result<bool, CommandFailure> {
+    ) -> Result<Option<bool>, CommandFailure> {
         let mut option = None;
         if let Some((id, cluster)) = session.zip(self.cluster.as_ref()) {
             let record = cluster.state().session(&id.0).await;
             let record = record.map_err(|error| CommandFailure::new("EIO", error))?;
             option = record.and_then(|record| record.persist_tmp);
         }
-        Ok(option.unwrap_or(self.config().persist_tmp))
+        Ok(option.or(self.config().persist_tmp))
     }
 
     /// The key of the checkouts for a run in `session`, or a new key.

@@ -1,7 +1,6 @@
 //! The warnings about files that a run or its commands have lost, and about servers.
 
 use commands::checkout::Changes;
-use common::hint::Hint;
 
 use super::kept::{EndCause, KeptProcess, distinct_names};
 use crate::diff::quoted_path;
@@ -23,21 +22,15 @@ impl CommandWarnings {
         }
     }
 
-    /// With `persist_tmp`, files are discarded only if the session's engine does not know that option.
-    pub fn add_temporary_files(&mut self, paths: &[String], persist_tmp: bool) {
-        if paths.is_empty() {
-            return;
+    /// For a command whose `/tmp` should have persisted, which an engine of 0.3.0 cannot do.
+    pub fn add_temporary_files(&mut self, paths: &[String]) {
+        if !paths.is_empty() {
+            self.add(format!(
+                "the command's files in /tmp and the home directory were discarded, including {}, because the \
+                 session runs in an older engine. Write to /workspace, or run `mcp-v8 session migrate SESSION`",
+                path_list(paths)
+            ));
         }
-        let remedy = if persist_tmp {
-            "run `mcp-v8 session migrate SESSION`, because the session's engine predates `persist_tmp`"
-        } else {
-            Hint::PersistTmp.http()
-        };
-        self.add(format!(
-            "the command's files in /tmp and the home directory were discarded, including {}. Write to /workspace, \
-             or {remedy}",
-            path_list(paths)
-        ));
     }
 
     pub fn add(&mut self, warning: String) {

@@ -67,6 +67,7 @@ declare namespace Prelude {
 
   /** An open host call. */
   interface Call {
+    origin: number;
     id: number;
   }
 

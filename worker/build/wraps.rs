@@ -10,6 +10,8 @@ const RESOLVE: &str = "_ZN2v88internal7Context6LookupENS0_6HandleIS1_EENS2_INS0_
 /// `v8::internal::Runtime_StoreGlobalNoHoleCheckForReplLetOrConst`
 const INITIALIZE: &str =
     "_ZN2v88internal47Runtime_StoreGlobalNoHoleCheckForReplLetOrConstEiPmPNS0_7IsolateE";
+/// `v8::internal::Runtime_DisposeDisposableStack`
+const DISPOSE: &str = "_ZN2v88internal30Runtime_DisposeDisposableStackEiPmPNS0_7IsolateE";
 /// `v8::internal::SemiSpaceNewSpace::Grow`
 const GROW: &str = "_ZN2v88internal17SemiSpaceNewSpace4GrowEm";
 /// `v8::internal::Heap::CollectGarbage`
@@ -34,6 +36,8 @@ pub fn of(architecture: &str) -> Vec<(&'static str, &'static str)> {
         ("resolve", RESOLVE),
         // The initialization of a top-level `let` or `const`: see `src/isolate/names.rs`.
         ("initialize", INITIALIZE),
+        // The disposal at the end of a block with `using`: see `src/prelude/host/origin.rs`.
+        ("dispose", DISPOSE),
         // Growth of the young generation: see `src/isolate/young_generation.rs`.
         ("grow", GROW),
         // The choice of which generation to collect: see `src/isolate/old_generation.rs`.

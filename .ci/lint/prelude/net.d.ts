@@ -14,7 +14,7 @@ declare namespace Prelude {
     callAnswered: (id: number, reply: string, hasPiece: boolean, piece?: Uint8Array, end?: string) => void;
     pieceCame: (id: number, piece: Uint8Array | string | undefined, end: string | undefined) => void;
     pieceWanted: (id: number) => void;
-    sendPiece: (call: Call, piece: Uint8Array | string | undefined, end: object | undefined) => void;
+    sendPiece: (call: Call, piece: Uint8Array | string | undefined, end: object | undefined, origin?: number) => void;
     setLocalCallRouter: (router: LocalCallRouter | undefined) => void;
     wantPiece: (call: Call, isAhead: boolean) => void;
 

@@ -16,6 +16,9 @@ declare namespace Prelude {
     describeError: (thrown: unknown) => [name: string, message: string, ...rest: unknown[]];
 
     // run/python
+    isPythonInCleanup: () => boolean;
+    isPythonRun: () => boolean;
+    watchPythonCleanup: () => void;
     describePythonError: (thrown: unknown) => unknown[] | undefined;
     pythonLocation: () => [stack: string, line: number] | undefined;
     /** Names and texts, alternating. */
@@ -32,6 +35,8 @@ declare namespace Prelude {
 
   interface PythonInterpreter {
     cancel?: () => void;
+    isInCleanup?: () => boolean;
+    watchCleanup?: () => void;
     location: () => { stack: string; line: number } | undefined;
     /** Sets the current run aside, and returns a function that restores it. */
     pause: () => (isLastRun: boolean) => void;

@@ -62,6 +62,8 @@ pub enum FailureCode {
     OlderMember,
     /// The node could not log in to a database with a secret.
     LoginFailed,
+    /// The task is cancelled and the call is not part of its clean-up, so nothing was sent.
+    TaskCancelled,
 }
 
 impl FailureCode {
@@ -106,6 +108,7 @@ impl FailureCode {
             Self::ApprovalDenied => "approval_denied",
             Self::OlderMember => "older_member",
             Self::LoginFailed => "login_failed",
+            Self::TaskCancelled => "task_cancelled",
         }
     }
 }

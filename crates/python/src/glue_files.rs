@@ -54,6 +54,7 @@ const FILES: &[(&str, &str)] = embed![
     "_mcp_v8/numpy_view.py",
     "_mcp_v8/open_files.py",
     "_mcp_v8/operations.py",
+    "_mcp_v8/origins.py",
     "_mcp_v8/packages.py",
     "_mcp_v8/patch_logs.py",
     "_mcp_v8/pdf_encryption.py",

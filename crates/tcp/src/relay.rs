@@ -99,6 +99,20 @@ impl HostCall for ConnectionTable {
 }
 
 impl ConnectionTable {
+    /// Names the server on which a write by the call with this request may have side effects, if any.
+    pub fn effect_of_write(&self, request: &str, bytes: &[u8]) -> Option<String> {
+        if !expects_answer(&Action::Write(bytes.to_vec().into())) {
+            return None;
+        }
+        let Request { id, .. } = parse(request).ok()?;
+        let connection = self.state().entries.get(&id).map(|entry| Arc::clone(&entry.connection));
+        let to = match connection {
+            Some(connection) => connection.destination.clone(),
+            None => self.target_of(request)?.destination,
+        };
+        self.policy.tcp_effects(&to).map(|_| describe(&to))
+    }
+
     fn target_of(&self, request: &str) -> Option<Target> {
         let address = parse::<Request>(request).ok()?.connect?;
         Target::find(&self.egress, &address.host, address.port).ok()

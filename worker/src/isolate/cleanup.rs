@@ -67,7 +67,7 @@ impl<'s> Evaluator<'_, 's, '_> {
     /// Whether an error must not end the run yet. A cancellation rejects all waits at once, so the first function that
     /// fails would cut off the `finally` blocks of the others. Python waits for its tasks by itself.
     pub(super) fn awaits_other_cleanup(&self) -> bool {
-        self.cleanup.is_cancelled && !self.is_disposing() && !self.state.is_python_run.get()
+        (self.cleanup.is_cancelled || self.cleanup.is_cancel_postponed) && !self.is_disposing() && !self.state.is_python_run.get()
     }
 
     /// Records an uncaught error without interrupting the clean-up. As in any run, only the first one counts.
@@ -121,8 +121,14 @@ impl<'s> Evaluator<'_, 's, '_> {
         }
     }
 
-    /// Rejects what a durable program waits for, and drops its timers.
+    /// Rejects what a durable program waits for, and drops its timers. The response for which the node has delayed the
+    /// cancellation may have led into a `finally` block, whose calls must not be aborted.
     pub(super) fn cancel_program(&mut self) {
+        Prelude::notify_program(self.scope, ProgramEvent::WillBeCancelled);
+        self.cleanup.is_cancel_postponed = Prelude::has_cleanup_call(self.scope);
+        if self.cleanup.is_cancel_postponed {
+            return;
+        }
         let pending = self.prelude.pending(self.scope);
         self.cleanup.is_cancelled = true;
         // Python's timers serve asyncio, whose tasks are cancelled directly.

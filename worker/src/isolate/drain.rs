@@ -6,7 +6,7 @@ use super::errors::{Failure, Thrown};
 use super::run::{Evaluator, Settled};
 use super::{deadline, platform};
 use crate::address_space::clock;
-use crate::prelude::{EndedCalls, PendingWork, Prelude};
+use crate::prelude::{EndedCalls, PendingWork, Prelude, ProgramEvent};
 use crate::{blocking_calls, channel};
 
 /// The polling interval for `Atomics.waitAsync` waiters, whose deadlines V8 does not expose.
@@ -55,6 +55,10 @@ impl<'s> Evaluator<'_, 's, '_> {
                     return Err(Thrown::new(value).into());
                 }
                 self.defer_uncaught(value);
+                continue;
+            }
+            if self.cleanup.is_cancel_postponed && !Prelude::has_cleanup_call(self.scope) {
+                self.cancel_program();
                 continue;
             }
             if result.is_none() {
@@ -277,6 +281,9 @@ impl<'s> Evaluator<'_, 's, '_> {
     pub(super) fn handle_frame(&mut self, word: Option<to_worker::Frame>) {
         match word {
             Some(to_worker::Frame::Pause(_)) => self.is_pause_wanted = true,
+            Some(to_worker::Frame::CancelNotice(_)) => {
+                Prelude::notify_program(self.scope, ProgramEvent::WillBeCancelled)
+            }
             Some(to_worker::Frame::Cancel(_)) => self.cancel_program(),
             Some(to_worker::Frame::Answer(answer)) => {
                 self.prelude.deliver_response(self.scope, answer)

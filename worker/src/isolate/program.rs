@@ -42,7 +42,6 @@ impl<'s> Evaluator<'_, 's, '_> {
             has_result: false,
             withdrawn_signals: Vec::new(),
             has_local_work: left.waiters || left.deliverable_signal,
-            propagates_cancellation: true,
         })
     }
 

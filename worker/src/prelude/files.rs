@@ -15,7 +15,7 @@ macro_rules! files {
 }
 
 pub static FILES: &[(&str, &str)] = files! {
-    "base/primordials" "base/dom_exception"
+    "base/primordials" "base/dom_exception" "run/origin"
     "console/text" "console/inspect_basics" "console/inspect_entries" "console/inspect_errors" "console/inspect"
     "console/format" "console/table" "console/console"
     "time/ticks" "time/timers" "time/immediates" "time/wait_async"

@@ -11,6 +11,8 @@ pub enum ProgramEvent {
     Resumes,
     /// Fires the timers that were due at least this many milliseconds ago.
     CatchesUp(f64),
+    /// The task is cancelled, so calls must say whether they are clean-up.
+    WillBeCancelled,
     /// Everything that the program is waiting for is rejected.
     IsCancelled,
 }
@@ -24,6 +26,7 @@ impl Prelude {
             ProgramEvent::Pauses => ("pauseProgram", 0.0),
             ProgramEvent::Resumes => ("resumeProgram", 0.0),
             ProgramEvent::CatchesUp(late_ms) => ("runTimers", late_ms),
+            ProgramEvent::WillBeCancelled => ("watchCleanup", 0.0),
             ProgramEvent::IsCancelled => ("cancelProgram", 0.0),
         };
         let late_ms = v8::Number::new(scope, late_ms).into();
@@ -40,6 +43,11 @@ impl Prelude {
     /// Whether a suspended async function depends on a `sleep` or a `signal`.
     pub fn has_awaited_wait(scope: &mut v8::PinScope<'_, '_>) -> bool {
         Self::is_true(scope, "hasAwaitedWait")
+    }
+
+    /// Whether clean-up waits for a call.
+    pub fn has_cleanup_call(scope: &mut v8::PinScope<'_, '_>) -> bool {
+        Self::is_true(scope, "hasCleanupCall")
     }
 
     /// The ids of the open signal calls whose waits have been withdrawn.

@@ -9,6 +9,8 @@ pub struct Cleanup {
     pub outcome: Option<SavedOutcome>,
     /// The task has been cancelled.
     pub is_cancelled: bool,
+    /// The cancellation waits for the calls of clean-up that had already begun.
+    pub is_cancel_postponed: bool,
     /// The cancellation met a wait that it could not reject.
     pub has_abandoned_wait: bool,
     /// The error that ends a cancelled program once its other functions have cleaned up.

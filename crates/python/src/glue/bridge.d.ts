@@ -14,6 +14,8 @@ declare namespace Bridge {
       setTimeout: typeof setTimeout;
       clearTimeout: typeof clearTimeout;
     };
+    /** Starts work that is clean-up if the running Python code is. Engines up to 0.7.0 lack this. */
+    callWithOrigin?<T>(start: () => T): T;
     /** The node's TCP connections. Engines up to 0.6.0 lack this. */
     sockets?(): {
       routeOf(name: string, port: number): string | undefined;

@@ -82,6 +82,10 @@ export interface Interpreter {
   pause(): (isLastRun?: boolean) => void;
   /** Says that the task is cancelled, before its operations are rejected. Engines up to 0.6.0 do not call this. */
   cancel(): void;
+  /** Says that the task is cancelled, so that `isInCleanup` will be called. Engines up to 0.7.0 call neither. */
+  watchCleanup(): void;
+  /** Whether the running Python code is the clean-up of a cancelled task. */
+  isInCleanup(): boolean;
   variables(): { name: string; text: string }[];
   /** Where the user's code is executing or waiting. May be called from an interrupt. */
   location(): SourceLocation | undefined;

@@ -96,6 +96,17 @@ export async function start(host) {
   /** Whether an earlier run has left a file object open, to which this run may have written. */
   let hasBufferedFiles = false;
 
+  /** Calls Python, even from a system call that has released the GIL. @template T @param {() => T} call @returns {T} */
+  function withLock(call) {
+    if (module._PyThreadState_GetUnchecked() !== 0) return call();
+    const state = module._PyGILState_Ensure();
+    try {
+      return call();
+    } finally {
+      module._PyGILState_Release(state);
+    }
+  }
+
   /** @param {Reply} reply @param {boolean} hasNewFiles */
   async function flushFiles(reply, hasNewFiles) {
     const { isBuffered, warnings } = parse(/** @type {string} */ (await settleFiles(hasNewFiles)));
@@ -148,6 +159,8 @@ export async function start(host) {
       };
     },
     cancel: () => entry.cancel(),
+    watchCleanup: () => withLock(() => entry.watch_cleanup()),
+    isInCleanup: () => withLock(() => entry.is_in_cleanup()),
     variables: () => parse(entry.variables()),
     location: () => frames.location(current?.thread),
   };

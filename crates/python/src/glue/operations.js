@@ -75,7 +75,8 @@ export function createOperations(host) {
     start_operation(name, requestJson, payload, onSettled) {
       const controller = new AbortController();
       const run = async () => await operations[name](parse(requestJson), controller.signal, payload);
-      run().then(
+      // Only the operation acts for its caller. The code that it wakes has an origin of its own.
+      (host.callWithOrigin?.(run) ?? run()).then(
         (value) => onSettled(value, undefined),
         (error) => onSettled(undefined, describeFailure(error)),
       );

@@ -434,6 +434,13 @@ impl Workspace {
         locked(&self.inputs).0.packs.insert(id);
     }
 
+    /// Names the write to a mount that a blocking call asks for, if any.
+    pub(crate) fn mount_effect_of(&self, question: &BlockingCall) -> Option<String> {
+        let request: mounts::Request = request_of(question).ok()?;
+        let mount = self.all.0.mounts.changed_by(&request).ok()??;
+        Some(format!("WRITE /mnt/{}", mount.name))
+    }
+
     async fn in_mount(
         self: &Arc<Self>,
         question: BlockingCall,

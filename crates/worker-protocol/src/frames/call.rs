@@ -43,6 +43,9 @@ pub struct Call {
     /// The request body follows in chunks, as the node requests them.
     #[prost(bool, tag = "5")]
     pub sends_pieces: bool,
+    /// The [`super::Origin`].
+    #[prost(enumeration = "super::Origin", tag = "6")]
+    pub origin: i32,
 }
 
 /// The response to a host call.
@@ -74,6 +77,9 @@ pub struct BodyChunk {
     /// Set on the last chunk: the outcome as JSON, or `{}` on success.
     #[prost(string, optional, tag = "4")]
     pub end: Option<String>,
+    /// The [`super::Origin`] of a message that the code writes to a connection.
+    #[prost(enumeration = "super::Origin", tag = "5")]
+    pub origin: i32,
 }
 
 /// Requests the next chunk.

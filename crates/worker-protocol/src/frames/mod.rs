@@ -20,7 +20,7 @@ pub use start::*;
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ToWorker {
     /// The frame, or `None` if this build does not know its type.
-    #[prost(oneof = "to_worker::Frame", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "to_worker::Frame", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub frame: Option<to_worker::Frame>,
 }
 
@@ -66,6 +66,9 @@ pub mod to_worker {
         /// Collects garbage ahead of a session's next run.
         #[prost(message, tag = "11")]
         Collect(super::Collect),
+        /// Announces the cancellation of a durable program.
+        #[prost(message, tag = "12")]
+        CancelNotice(super::CancelNotice),
     }
 }
 

@@ -58,9 +58,7 @@ pub struct Paused {
     /// is not idle only because of calls that wait for approval.
     #[prost(bool, tag = "5")]
     pub has_local_work: bool,
-    /// `Promise.allSettled` rejects when the program is cancelled. In workers up to 0.6.0, it absorbs the cancellation.
-    #[prost(bool, tag = "6")]
-    pub propagates_cancellation: bool,
+    // Do not reuse 6: the engine of 0.7.0 sets a field with that number.
 }
 
 /// Asks the program to pause as soon as none of its code is running, because a call is waiting for a checkpoint.
@@ -70,6 +68,24 @@ pub struct Pause {}
 /// Cancels the program by rejecting everything that it is waiting for.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Cancel {}
+
+/// The task is cancelled, and [`Cancel`] follows once the calls in flight have their responses.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct CancelNotice {}
+
+/// Which code of a durable program makes a call. In a cancelled task, only clean-up may have side effects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
+pub enum Origin {
+    /// The run is no durable program, or its engine is that of 0.7.0 or earlier.
+    Unknown = 0,
+    /// The worker has not looked. The node answers a blocking call with the error `origin_needed` if it has to know.
+    Unexamined = 1,
+    /// Any code but clean-up.
+    Ordinary = 2,
+    /// A `finally`, the disposal of a `using`, the exit of a `with`, or what they call.
+    Cleanup = 3,
+}
 
 /// The parts of a slice's timeline that only the worker knows.
 #[derive(Clone, PartialEq, prost::Message)]

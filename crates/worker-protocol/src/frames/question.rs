@@ -44,6 +44,9 @@ pub struct BlockingCall {
     /// The request body.
     #[prost(bytes = "vec", tag = "3")]
     pub body: Vec<u8>,
+    /// The [`super::Origin`].
+    #[prost(enumeration = "super::Origin", tag = "4")]
+    pub origin: i32,
 }
 
 /// The response to a [`BlockingCall`].

@@ -1,6 +1,6 @@
 // Questions to the node. Nothing else runs until the answer is there, so they serve `readFileSync` and `require`.
 
-const { UNTIDY, WORKSPACE_MB } = internal;
+const { UNTIDY, WORKSPACE_MB, currentOrigin, unexaminedOrigin, watchCleanup } = internal;
 const { askNode, shared } = host;
 const { parse, stringify } = JSON;
 
@@ -14,6 +14,8 @@ exports.COMMAND = 9;
 exports.PYTHON = 10;
 exports.TCP = 11;
 
+/** The reply to a call with side effects in a cancelled task, if the call does not say whether it is clean-up. */
+const ORIGIN_NEEDED = '{"error":{"code":"origin_needed"}}';
 const UNHEARD = { code: "EIO", message: "the node that runs this code is older than its engine: update it" };
 
 /** The node's JSON parser rejects lone surrogates, which `stringify` writes as escapes. @param {object} request */
@@ -33,6 +35,13 @@ const encode = (request) => {
 exports.ask = (topic, request, body, target) => {
   if (shared[WORKSPACE_MB] === 0) return { reply: { error: UNHEARD }, bytes: undefined };
   shared[UNTIDY] = 1;
-  const told = askNode(topic, encode(request), ArrayBuffer.isView(body) ? [body] : body, target);
+  const json = encode(request);
+  const parts = ArrayBuffer.isView(body) ? [body] : body;
+  let told = askNode(topic, json, parts, target, unexaminedOrigin());
+  // Synchronous code reads no frames, so this may be how it learns that its task is cancelled.
+  if (told[0] === ORIGIN_NEEDED) {
+    watchCleanup();
+    told = askNode(topic, json, parts, target, currentOrigin());
+  }
   return { reply: parse(told[0]), bytes: told[1] };
 };

@@ -1,8 +1,7 @@
 // `v8.promiseHooks`. V8 takes one function for each event, and calls it only while some hook is registered.
 
 const { codes } = require("internal:errors");
-const { reportException } = internal;
-const { setPromiseHooks } = host;
+const { reportException, setPromiseHooks } = internal;
 
 /** @typedef {"init" | "before" | "after" | "settled"} EventName */
 

@@ -5,9 +5,9 @@ use worker_protocol::{BlockingCall, Topic};
 use crate::blocking_calls;
 use crate::run_state::State;
 
-/// `askNode(topic, request, parts, target)`: makes a blocking call and returns `[reply, bytes]`. `request` and `reply`
-/// are JSON, and the typed arrays in `parts` are concatenated as the request body. If the reply's payload fits into
-/// `target`, it is written there and `bytes` is its length. Otherwise `bytes` is a new Uint8Array.
+/// `askNode(topic, request, parts, target, origin)`: makes a blocking call and returns `[reply, bytes]`. `request` and
+/// `reply` are JSON, and the typed arrays in `parts` are concatenated as the request body. If the reply's payload fits
+/// into `target`, it is written there and `bytes` is its length. Otherwise `bytes` is a new Uint8Array.
 pub fn ask_node(
     scope: &mut v8::PinScope<'_, '_>,
     arguments: v8::FunctionCallbackArguments<'_>,
@@ -22,6 +22,7 @@ pub fn ask_node(
         topic,
         request: arguments.get(1).to_rust_string_lossy(scope),
         body: concatenate_views(scope, arguments.get(2)),
+        origin: arguments.get(4).int32_value(scope).unwrap_or_default(),
     });
     let length = told.bytes_following as usize;
     let bytes = match v8::Local::<v8::ArrayBufferView>::try_from(arguments.get(3)) {

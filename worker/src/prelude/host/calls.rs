@@ -7,8 +7,8 @@ use crate::channel;
 
 type Arguments<'a> = v8::FunctionCallbackArguments<'a>;
 
-/// `callNode(id, operation, request, body)`: starts a host call. `request` is JSON. `body` is a Uint8Array, `true` if
-/// the body follows in chunks, or `undefined`.
+/// `callNode(id, operation, request, body, origin)`: starts a host call. `request` is JSON. `body` is a Uint8Array,
+/// `true` if the body follows in chunks, or `undefined`.
 pub fn call_node(
     scope: &mut v8::PinScope<'_, '_>,
     arguments: Arguments<'_>,
@@ -21,11 +21,12 @@ pub fn call_node(
         request: arguments.get(2).to_rust_string_lossy(scope),
         body: view_bytes(body),
         sends_pieces: body.is_true(),
+        origin: arguments.get(4).int32_value(scope).unwrap_or_default(),
     }));
 }
 
-/// `sendPiece(id, piece, end)`: sends a chunk of a call's body. `piece` is a Uint8Array, a string or `undefined`.
-/// `end` is JSON and is passed only with the last chunk.
+/// `sendPiece(id, piece, end, origin)`: sends a chunk of a call's body. `piece` is a Uint8Array, a string or
+/// `undefined`. `end` is JSON and is passed only with the last chunk.
 pub fn send_piece(
     scope: &mut v8::PinScope<'_, '_>,
     arguments: Arguments<'_>,
@@ -43,6 +44,7 @@ pub fn send_piece(
         bytes,
         is_text,
         end,
+        origin: arguments.get(3).int32_value(scope).unwrap_or_default(),
     }));
 }
 

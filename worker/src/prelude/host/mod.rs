@@ -28,6 +28,7 @@ mod module_text;
 mod modules;
 mod native_handle;
 mod node;
+mod origin;
 mod prepared;
 mod promise_graph;
 mod python;
@@ -119,6 +120,7 @@ pub fn object<'s>(scope: &mut v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Object>
         "sqlite" => sqlite::sqlite,
         "prepareSqlite" => sqlite::prepare_sqlite,
         "callNode" => calls::call_node,
+        "findCleanup" => origin::find_cleanup,
         "traceCall" => crate::wait_trace::trace_call,
         "traceSleep" => crate::wait_trace::trace_sleep,
         "traceWake" => crate::wait_trace::trace_wake,

@@ -28,6 +28,7 @@ from . import (
 )
 from .cancellation import advance_cancellation, cancel
 from .event_loop import awaiting_frames, run_callback
+from .origins import is_in_cleanup, watch_cleanup
 from .randomness import reseed
 
 __all__ = [
@@ -36,6 +37,7 @@ __all__ = [
     "awaiting_frames",
     "cancel",
     "install",
+    "is_in_cleanup",
     "pause",
     "reseed",
     "resume",
@@ -43,6 +45,7 @@ __all__ = [
     "run_callback",
     "settle_files",
     "variables",
+    "watch_cleanup",
 ]
 
 SOURCES_ADDRESS = id(cells.sources)

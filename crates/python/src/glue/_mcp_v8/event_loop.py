@@ -13,7 +13,7 @@ from typing import Any
 from _mcp_v8_core import schedule
 from pyodide.webloop import PyodideFuture, PyodideTask, WebLoop, WebLoopPolicy
 
-from . import operations, runs, texts
+from . import operations, origins, runs, texts
 from .timers import _result_of
 
 CANCEL_GRACE_SECS = 5
@@ -153,7 +153,8 @@ def _cancel(tasks: list[asyncio.Task[Any]], grace_secs: float | None) -> None:
 
 
 def _call_soon(loop: Any, callback: Callable[..., object], *args: object, context: Context | None = None) -> asyncio.Handle:
-    handle = asyncio.Handle(callback, args, loop, context)
+    # A future passes the context of whoever waits for it, who does not become clean-up by being woken.
+    handle = asyncio.Handle(callback, args, loop, origins.keep_origin(None) if context is None else context)
     callback_id = next(_callback_ids)
     _callbacks[callback_id] = (loop, handle)
     schedule(callback_id)
@@ -161,6 +162,8 @@ def _call_soon(loop: Any, callback: Callable[..., object], *args: object, contex
 
 
 def _create_task(loop: Any, coro: Coroutine[Any, Any, Any], **options: Any) -> asyncio.Task[Any]:
+    if runs.current.is_cancelling:
+        options["context"] = origins.keep_origin(options.get("context"))
     factory = loop.get_task_factory()
     task: asyncio.Task[Any] = factory(loop, coro, **options) if factory else PyodideTask(coro, loop=loop, **options)
     task.add_done_callback(_note_failure)

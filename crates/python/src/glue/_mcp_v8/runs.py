@@ -31,6 +31,8 @@ class Run:
         # The operations that the worker has not ended.
         self.operations: dict[Future[Any], None] = {}
         self.blocking_calls: dict[BlockingCall, None] = {}
+        # Whether the task is cancelled. `cancellation` is set once its waits have been aborted.
+        self.is_cancelling = False
         self.cancellation: Cancellation | None = None
         # For each script that `subprocess.run` is running, outermost first, the function that enters or leaves it.
         self.script_switches: list[Callable[[], None]] = []

@@ -9,7 +9,7 @@ import contextvars
 from collections.abc import Callable
 from typing import Any
 
-from . import runs
+from . import origins, runs
 from .operations import Operation
 
 # The longest wait that the worker accepts. A longer timer never fires.
@@ -86,7 +86,7 @@ def install() -> None:
         *args: Any,
         context: contextvars.Context | None = None,
     ) -> Any:
-        timer = Timer(loop.time() + delay, callback, args, loop, context)
+        timer = Timer(loop.time() + delay, callback, args, loop, origins.keep_origin(context))
         timer.start(delay, args[0] if callback is END_SLEEP else None)
         return timer
 
@@ -97,7 +97,7 @@ def install() -> None:
         *args: Any,
         context: contextvars.Context | None = None,
     ) -> Any:
-        timer = Timer(when, callback, args, loop, context)
+        timer = Timer(when, callback, args, loop, origins.keep_origin(context))
         timer.start(when - loop.time(), None)
         timer.share_deadline()
         return timer

@@ -43,7 +43,7 @@ pub use self::node::{DEPENDENCY_DIRECTORIES, ORIGINAL_LINK, VENV_MARKER};
 use self::options::ScriptRun;
 pub use self::options::{ScriptOptions, ScriptOptionsError};
 pub use self::project_path::project_locations;
-use self::protocol::{CommandFailure, Interest, Request};
+use self::protocol::{CommandFailure, Interest, Purpose, Request};
 pub(crate) use self::script::CommandsError;
 use self::wake::WakeCalls;
 pub use self::warnings::discarded_warning;
@@ -257,6 +257,16 @@ async fn parse(json: String) -> std::io::Result<Request> {
         true => serde_json::from_str(&json)?,
         false => spawn_blocking(move || serde_json::from_str(&json)).await??,
     })
+}
+
+/// Names the command that a blocking call is about to start, if any.
+pub(super) fn effect_of(call: &BlockingCall) -> Option<String> {
+    match serde_json::from_str::<Request>(&call.request).ok()? {
+        Request::Open {
+            command, purpose, ..
+        } if purpose != Purpose::Refresh => Some(format!("command {:.200}", command.program)),
+        _ => None,
+    }
 }
 
 fn reply_with(value: &impl Serialize, bytes: Bytes) -> Reply {

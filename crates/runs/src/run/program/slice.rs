@@ -8,11 +8,13 @@ use bytes::Bytes;
 use egress::CallContext;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use serde_json::json;
 use supervisor::memory_budget::MemoryClaim;
 use supervisor::{BlockingResult, CallHandler, RunHost, SchedulingClass, WorkerSender};
 use worker_protocol::{BlockingCall, ConsoleLine, Topic};
 
 use super::pending_calls::PendingCalls;
+use crate::run::commands;
 use crate::run::output::Output;
 use crate::run::record::ExecutionRecord;
 use crate::workspace::Workspace;
@@ -32,6 +34,26 @@ pub(super) struct SliceHost<'a> {
     pub has_called: AtomicBool,
     /// Whether this slice has used a connection or started a command.
     pub has_used_host: AtomicBool,
+}
+
+impl SliceHost<'_> {
+    /// The reply to a blocking call that the task's cancellation forbids.
+    fn cancellation_refusal(&self, question: &BlockingCall) -> Option<BlockingResult> {
+        if !self.pending_calls.table().is_cancelling() {
+            return None;
+        }
+        let what = match question.topic() {
+            Topic::Command => commands::effect_of(question),
+            Topic::Mount => self.workspace.mount_effect_of(question),
+            _ => None,
+        }?;
+        let mut table = self.pending_calls.table();
+        let error = table.blocking_refusal(&what, question.origin())?;
+        Some(BlockingResult {
+            reply: json!({ "error": error }).to_string(),
+            bytes: Bytes::new(),
+        })
+    }
 }
 
 impl RunHost for SliceHost<'_> {
@@ -79,6 +101,9 @@ impl RunHost for SliceHost<'_> {
     }
 
     fn answer(&self, question: BlockingCall) -> BoxFuture<'_, BlockingResult> {
+        if let Some(refusal) = self.cancellation_refusal(&question) {
+            return std::future::ready(refusal).boxed();
+        }
         if matches!(question.topic(), Topic::Tcp | Topic::Command) {
             self.has_used_host.store(true, Ordering::Relaxed);
         }

@@ -170,6 +170,9 @@ pub(super) struct OpenCall {
     /// Set if a client runs the call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<ClientRequest>,
+    /// Whether the call may be sent although the task is cancelled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub outlasts_cancellation: bool,
 }
 
 /// The state of a call, which determines what happens to it if the node is lost.
@@ -216,7 +219,8 @@ impl OpenCall {
             request,
             body: self.body.as_ref().map(|body| body.0.to_vec()),
             sends_pieces: false,
-        }
+..Call::default()
+}
     }
 
     pub fn bytes(&self) -> usize {
@@ -235,7 +239,8 @@ pub(super) fn complete_answer(id: u32, reply: &Value, bytes: Vec<u8>) -> Answer 
             bytes,
             end,
             is_text: false,
-        }),
+..BodyChunk::default()
+}),
     }
 }
 

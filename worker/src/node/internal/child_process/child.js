@@ -93,10 +93,7 @@ class ChildProcess extends EventEmitter {
     const input = typeof stdio[0] === "number" ? readFrom(stdio[0]) : undefined;
     const context = asyncContext.get();
     /** @type {(method: Function) => (...values: unknown[]) => void} */
-    const inContext =
-      (method) =>
-      (...values) =>
-        asyncContext.callIn(context, method, this, values);
+    const inContext = (method) => internal.keepOrigin((...values) => asyncContext.callIn(context, method, this, values));
     /** @type {(fd: number, bytes: Uint8Array) => void} */
     const onOutput = (fd, bytes) => this.#onOutput(this.stdio[fd], stdio[fd], bytes);
     this.#command = require("internal:commands/command").startCommand(

@@ -4,7 +4,7 @@ const {
   ReflectApply, SymbolIterator, TypeError, defineGlobal, iterate, list, requireArguments,
   requireDictionary,
 } = internal.primordials;
-const { cloneDOMException, cloneHooks, isDOMException, platformObjects, reportException } = internal;
+const { cloneDOMException, cloneHooks, isDOMException, keepOrigin, platformObjects, reportException } = internal;
 const { enqueueMicrotask, structuredClone: hostClone } = host;
 
 const nothing = list();
@@ -48,9 +48,10 @@ const { structuredClone, queueMicrotask, reportError } = {
     if (typeof callback !== "function") {
       throw new TypeError("queueMicrotask: the callback must be a function");
     }
+    const run = keepOrigin(callback);
     enqueueMicrotask(() => {
       try {
-        ReflectApply(callback, undefined, nothing);
+        ReflectApply(run, undefined, nothing);
       } catch (error) {
         reportException(error);
       }

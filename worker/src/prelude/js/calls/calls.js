@@ -4,11 +4,11 @@
 
 const {
   JSONParse, JSONStringify, Map, MapPrototypeClear, MapPrototypeDelete, MapPrototypeGet, MapPrototypeGetSize,
-  MapPrototypeSet, MapPrototypeValues, MapIteratorPrototypeNext, ObjectHasOwn, TypeError, define, list,
+  MapPrototypeSet, MapPrototypeValues, MapIteratorPrototypeNext, ObjectHasOwn, ReflectApply, TypeError, define, list,
 } = internal.primordials;
 const { closeCall, sendPiece, shared, traceCall, wantPiece } = host;
 let { callNode } = host;
-const { LEFT, PROGRAM, pauseHooks } = internal;
+const { CLEANUP, LEFT, PROGRAM, asCleanup, currentOrigin, pauseHooks } = internal;
 
 /**
  * What the node tells of a call, and when.
@@ -32,6 +32,7 @@ const { LEFT, PROGRAM, pauseHooks } = internal;
  * @property {boolean} isSignal
  * @property {boolean} isWanting
  * @property {boolean} isAhead nobody waits for the piece that it wants
+ * @property {number} origin which code has started it, or has last written to its connection
  * @property {Prelude.LocalCall | undefined} local serves the call in place of the node
  */
 
@@ -88,7 +89,8 @@ const forget = (call) => {
 internal.openCall = (operation, request, body, listener) => {
   const json = JSONStringify(request);
   const isSignal = ObjectHasOwn(listener, "isSignal");
-  const call = { id: ++lastId, listener, isSignal, isAnswered: false, isWanting: false, isAhead: false, local: undefined };
+  const origin = currentOrigin();
+  const call = { id: ++lastId, listener, origin, isSignal, isAnswered: false, isWanting: false, isAhead: false, local: undefined };
   if (isOver) {
     if (++lateCalls > LATE_CALLS_TOLD_MAX) return call;
     throw runIsOver();
@@ -97,7 +99,7 @@ internal.openCall = (operation, request, body, listener) => {
   if (routeLocally !== undefined) call.local = routeLocally(call.id, operation, json, body);
   MapPrototypeSet(open, call.id, call);
   count(call, 1);
-  if (call.local === undefined) callNode(call.id, operation, json, body);
+  if (call.local === undefined) callNode(call.id, operation, json, body, origin);
   if (call.local === undefined && shared[PROGRAM] !== 0) traceCall(call.id);
   return call;
 };
@@ -130,11 +132,13 @@ internal.wantPiece = (call, isAhead) => {
  * @param {Call} call
  * @param {Uint8Array | string | undefined} piece
  * @param {object | undefined} end with the last one; with an `error` the node gives the call up
+ * @param {number} origin which code has written it
  */
-internal.sendPiece = (call, piece, end) => {
+internal.sendPiece = (call, piece, end, origin = call.origin) => {
   if (MapPrototypeGet(open, call.id) !== call) return;
+  call.origin = origin;
   const json = end === undefined ? undefined : JSONStringify(end);
-  if (call.local === undefined) sendPiece(call.id, piece, json);
+  if (call.local === undefined) sendPiece(call.id, piece, json, origin);
   else call.local.send(piece, json);
 };
 
@@ -145,10 +149,17 @@ internal.closeCall = (call, isAborted = false) => {
   abandon(call, isAborted);
 };
 
+/**
+ * What a listener does in reaction to clean-up is clean-up too, such as following a redirect.
+ * @param {Call} call @param {Function} method @param {unknown} [first] @param {unknown} [second]
+ */
+const tell = ({ listener, origin }, method, first, second) =>
+  origin === CLEANUP ? asCleanup(method, listener, [first, second]) : ReflectApply(method, listener, [first, second]);
+
 const pieceCame = (call, piece, end) => {
   const told = end === undefined ? undefined : JSONParse(end);
   if (told !== undefined) forget(call);
-  call.listener.came(piece, told);
+  tell(call, call.listener.came, piece, told);
 };
 
 /** Has another function hear of calls than the node. @param {typeof host.callNode | undefined} other */
@@ -165,7 +176,7 @@ internal.callAnswered = (id, reply, hasPiece, piece, end) => {
   call.isAnswered = true;
   count(call, 1);
   if (told.error !== undefined) forget(call);
-  call.listener.answered(told, reply);
+  tell(call, call.listener.answered, told, reply);
   // The listener may have closed it.
   if (hasPiece && MapPrototypeGet(open, id) === call) pieceCame(call, piece, end);
 };
@@ -179,7 +190,7 @@ internal.pieceCame = (id, piece, end) => {
 };
 internal.pieceWanted = (id) => {
   const call = MapPrototypeGet(open, id);
-  if (call !== undefined) call.listener.wanted();
+  if (call !== undefined) tell(call, call.listener.wanted);
 };
 
 // For `pending`: 16 for calls that keep the run alive, 32 for those that may still say something, 64 for signals, 512 for
@@ -187,6 +198,16 @@ internal.pieceWanted = (id) => {
 internal.pendingCalls = () =>
   (awaited > 0 ? 16 : 0) | (heard > 0 ? 32 : 0) | (signals > 0 ? 64 : 0) |
   (MapPrototypeGetSize(open) > signals + localCalls + keptCalls ? 512 : 0);
+
+/** Whether clean-up waits for a call. @returns {boolean} */
+internal.hasCleanupCall = () => {
+  const calls = MapPrototypeValues(open);
+  for (let step = MapIteratorPrototypeNext(calls); !step.done; step = MapIteratorPrototypeNext(calls)) {
+    const { isAhead, isAnswered, isSignal, isWanting, listener, origin } = step.value;
+    if (origin === CLEANUP && !isSignal && (!isAnswered || (isWanting && !isAhead && !listener.isBackground))) return true;
+  }
+  return false;
+};
 
 pauseHooks[pauseHooks.length] = () => {
   const aside = { open, awaited, heard, signals, localCalls };

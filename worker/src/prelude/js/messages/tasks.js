@@ -2,7 +2,7 @@
 // queued. Rust knows of them through the functions for timers, which this adds to.
 
 const { list } = internal.primordials;
-const { LEFT, checkpoint, clearTimers, nextTimerMs, pauseHooks, pending, runTimers } = internal;
+const { LEFT, asCleanup, checkpoint, clearTimers, isInCleanup, nextTimerMs, pauseHooks, pending, runTimers } = internal;
 const { shared, stopping } = host;
 
 // One-shot timers and timers of any kind, as `pending` tells them.
@@ -10,7 +10,7 @@ const LIKE_A_TIMER = 2 | 4;
 
 /**
  * Work that can be queued again and again.
- * @typedef {{ run: () => void, isQueued: boolean }} Task
+ * @typedef {{ run: () => void, isQueued: boolean, isCleanup: boolean }} Task
  */
 
 /** @type {Task[]} */
@@ -20,15 +20,19 @@ let queue = list();
  * @param {() => void} run
  * @returns {Task}
  */
-internal.createTask = (run) => ({ run, isQueued: false });
+internal.createTask = (run) => ({ run, isQueued: false, isCleanup: false });
 
-/** Does it soon; once, however often it is queued until then. @param {Task} task */
-internal.queueTask = (task) => {
+/** @param {Task} task @param {boolean} isCleanup */
+const enqueue = (task, isCleanup) => {
   if (task.isQueued) return;
   shared[LEFT] = 1;
   queue[queue.length] = task;
   task.isQueued = true;
+  task.isCleanup = isCleanup;
 };
+
+/** Does it soon; once, however often it is queued until then. @param {Task} task */
+internal.queueTask = (task) => enqueue(task, isInCleanup());
 
 const runTasks = () => {
   if (queue.length === 0) return;
@@ -44,7 +48,8 @@ const runTasks = () => {
     const task = tasks[i];
     task.isQueued = false;
     try {
-      task.run();
+      if (task.isCleanup) asCleanup(task.run, task, []);
+      else task.run();
     } catch (error) {
       internal.reportException(error);
     }
@@ -69,6 +74,6 @@ pauseHooks[pauseHooks.length] = () => {
   queue = list();
   for (let i = 0; i < aside.length; i++) aside[i].isQueued = false;
   return () => {
-    for (let i = 0; i < aside.length; i++) internal.queueTask(aside[i]);
+    for (let i = 0; i < aside.length; i++) enqueue(aside[i], aside[i].isCleanup);
   };
 };

@@ -2,7 +2,7 @@
 // `isolate/cleanup.rs` disposes of them.
 
 const { PromisePrototypeThen, ReflectApply, TypeError, defineGlobal } = internal.primordials;
-const { resources } = internal;
+const { asCleanup, resources } = internal;
 const { SuppressedError, Symbol: { asyncDispose, dispose } } = globalThis;
 
 /** @param {any} value @param {boolean} allowsAsync @returns {true} a value that the empty pattern accepts */
@@ -33,7 +33,7 @@ internal.disposeLastResource = () => {
   const stack = resources();
   const resource = stack[stack.length - 1];
   stack.length--;
-  const disposal = disposeOf(resource);
+  const disposal = asCleanup(disposeOf, undefined, [resource]);
   // Rust reads the outcome, so a rejection is not unhandled.
   PromisePrototypeThen(disposal, undefined, () => {});
   return disposal;

@@ -2,7 +2,7 @@
 // its glue code come from the node; `crates/python/src/glue/host.d.ts` defines their interface.
 
 const { RangeError, ReflectApply, define, globalThis, list } = internal.primordials;
-const { RUN, cancelProgram, importModule, pauseHooks } = internal;
+const { CLEANUP, RUN, asCleanup, cancelProgram, currentOrigin, importModule, pauseHooks } = internal;
 const { requireBuiltin } = internal.modules;
 const { cutMiddle } = internal.text;
 const { abortPython, fillSeed, markPythonLoaded, multiplyMatrices, print, shared, utf8Length } = host;
@@ -74,6 +74,7 @@ const load = async () => {
   const interpreter = await glue.start({
     ...runtime,
     builtins: { clearTimeout, fetch, setTimeout, signal, sleep },
+    callWithOrigin: (/** @type {() => unknown} */ start) => (currentOrigin() === CLEANUP ? asCleanup(start, undefined, []) : start()),
     fatal: abortPython,
     fillSeed,
     multiplyMatrices,
@@ -125,9 +126,17 @@ pauseHooks[pauseHooks.length] = () => {
   };
 };
 
+const isPythonRun = () => currentMemoryLimit() > 0;
+
+internal.isPythonRun = isPythonRun;
+internal.isPythonInCleanup = () => isPythonRun() && currentInterpreter()?.isInCleanup?.() === true;
+internal.watchPythonCleanup = () => {
+  if (isPythonRun()) currentInterpreter()?.watchCleanup?.();
+};
+
 internal.cancelProgram = () => {
   cancelProgram();
-  if (currentMemoryLimit() > 0) currentInterpreter()?.cancel?.();
+  if (isPythonRun()) currentInterpreter()?.cancel?.();
 };
 
 internal.describePythonError = (thrown) => {

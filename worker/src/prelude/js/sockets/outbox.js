@@ -2,7 +2,7 @@
 // heard by the other side; it does not wait for a socket that is merely open.
 
 const { list } = internal.primordials;
-const { pendingCalls, sendPiece } = internal;
+const { currentOrigin, pendingCalls, sendPiece } = internal;
 
 // What `pendingCalls` says of calls that keep a run alive.
 const AWAITED = 16;
@@ -12,7 +12,7 @@ internal.pendingCalls = () => pendingCalls() | (busy > 0 ? AWAITED : 0);
 
 /**
  * A message, or the end.
- * @typedef {{ piece: Uint8Array | string | undefined, bytes: number, end: object | undefined }} Item
+ * @typedef {{ piece: Uint8Array | string | undefined, bytes: number, end: object | undefined, origin: number }} Item
  */
 
 class SocketOutbox {
@@ -35,7 +35,7 @@ class SocketOutbox {
   /** @param {Uint8Array | string} piece nobody changes it any more */
   send(piece, bytes) {
     this.bytes += bytes;
-    if (!this.#isClosing) this.#add({ piece, bytes, end: undefined });
+    if (!this.#isClosing) this.#add({ piece, bytes, end: undefined, origin: currentOrigin() });
   }
   /** Nothing goes after this. */
   close(code, reason) {
@@ -43,7 +43,7 @@ class SocketOutbox {
     const end = { __proto__: null };
     if (code !== undefined) end.code = code;
     if (reason !== undefined) end.reason = reason;
-    this.#add({ piece: undefined, bytes: 0, end });
+    this.#add({ piece: undefined, bytes: 0, end, origin: currentOrigin() });
   }
   /** The connection is no more. */
   closed() {
@@ -75,7 +75,7 @@ class SocketOutbox {
         this.#items = list();
         this.#next = 0;
       }
-      sendPiece(this.#call, item.piece, item.end);
+      sendPiece(this.#call, item.piece, item.end, item.origin);
     }
     this.#setBusy(this.#isClosing || this.#underWay !== undefined || this.#items.length > 0);
   }

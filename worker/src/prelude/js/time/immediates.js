@@ -2,7 +2,7 @@
 // of immediates through the functions for timers, which this file wraps.
 
 const { list } = internal.primordials;
-const { LEFT, checkpoint, clearTimers, nextTimerMs, pauseHooks, pending, runTimers } = internal;
+const { LEFT, checkpoint, clearTimers, keepOrigin, nextTimerMs, pauseHooks, pending, runTimers } = internal;
 const { asyncContext, setAsyncContext, shared, stopping } = host;
 
 // Bits of `internal.pending`.
@@ -16,7 +16,7 @@ let referenced = 0;
 
 internal.queueImmediate = (run, onDiscard) => {
   shared[LEFT] = 1;
-  queue[queue.length] = { run, onDiscard, context: asyncContext() };
+  queue[queue.length] = { run: keepOrigin(run), onDiscard, context: asyncContext() };
 };
 internal.countImmediates = (change) => (referenced += change);
 

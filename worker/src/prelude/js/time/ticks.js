@@ -2,6 +2,7 @@
 // event loop returns. Ticks that a microtask queues run once no microtask is left.
 
 const { ReflectApply, list } = internal.primordials;
+const { keepOrigin } = internal;
 const { asyncContext, checkpoint: runMicrotasks, setAsyncContext, shared } = host;
 
 // The index in `host.shared`, and one of its bits (`LoopFlag` in shared.rs).
@@ -13,7 +14,7 @@ internal.LOOP_FLAGS = LOOP_FLAGS;
 let queue = list();
 
 internal.queueTick = (callback, args) => {
-  queue[queue.length] = { callback, args, context: asyncContext() };
+  queue[queue.length] = { callback: keepOrigin(callback), args, context: asyncContext() };
   shared[LOOP_FLAGS] |= HAS_TICKS;
 };
 

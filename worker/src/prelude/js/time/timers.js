@@ -5,6 +5,7 @@ const {
   Map, MapIteratorPrototypeNext, MapPrototypeClear, MapPrototypeDelete, MapPrototypeGet, MapPrototypeSet, MapPrototypeValues, MathTrunc,
   ReflectApply, TypeError, defineGlobal, globalThis, list,
 } = internal.primordials;
+const { asCleanup, isInCleanup } = internal;
 const { asyncContext, isCalledFromModule, setAsyncContext, shared, stopping, untrackedNowMs: nowMs } = host;
 const { LEFT, PROGRAM, checkpoint, pauseHooks } = internal;
 
@@ -79,7 +80,7 @@ const takeOut = (timer) => {
 const add = (callback, args, delayMs, kind, repeats = kind === INTERVAL, onDiscard = undefined) => {
   const timer = {
     id: ++lastId, order: ++lastOrder, dueMs: nowMs() + delayMs, index: -1, kind, delayMs, callback, args,
-    context: asyncContext(), repeats, onDiscard,
+    context: asyncContext(), isCleanup: isInCleanup(), repeats, onDiscard,
   };
   hasUnreviewed = true;
   // It comes first as soon as a timeout of the same delay would, and leaves time for others from then on.
@@ -164,7 +165,8 @@ const { setTimeout, setInterval, clearTimeout, clearInterval } = {
 const call = (timer) => {
   setAsyncContext(timer.context);
   try {
-    ReflectApply(timer.callback, globalThis, timer.args);
+    if (timer.isCleanup) asCleanup(timer.callback, globalThis, timer.args);
+    else ReflectApply(timer.callback, globalThis, timer.args);
   } catch (error) {
     internal.reportException(error);
   }

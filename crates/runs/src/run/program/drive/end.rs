@@ -12,7 +12,7 @@ use crate::run::drive::FinishGuard;
 use crate::run::program::history::collect_output;
 use crate::run::program::step::Step;
 use crate::run::record::ExecutionEnd;
-use crate::run::{RunInputs, Status, StoredReply, outcome};
+use crate::run::{RunInputs, StoredReply, outcome};
 use crate::workspace::Workspace;
 
 impl Program<'_> {
@@ -28,13 +28,9 @@ impl Program<'_> {
         reply
             .warnings
             .extend(self.pending_calls.table().repeats.warnings());
-        let has_completed = reply.status == Status::Completed;
-        reply.warnings.extend(
-            self.pending_calls
-                .table()
-                .cancellation_guard
-                .warning(has_completed),
-        );
+        reply
+            .warnings
+            .extend(self.pending_calls.table().cancellation_guard.warning());
         reply.timeline = self.pending_calls.table().timeline.take_last(self.steps);
         if self.last_output_step.is_some() {
             let last = (

@@ -21,7 +21,6 @@ use sessions::{Error, HeapId, RunOutcome, SessionLock, Sessions, StatefulRun};
 use stored_data::internal_error::{BrokenInvariant, RecordKey};
 use worker_protocol::SliceSettings;
 
-use super::cancellation::can_absorb_cancellation;
 use super::delivery::Delivery;
 use super::history::load_step;
 use super::inbox::TaskInbox;
@@ -151,8 +150,6 @@ pub(in crate::run) fn drive(
             holds_session: start.holds_session || config.while_waiting == WhileWaiting::Refuse,
             hold_until_ms: None,
         };
-        program.pending_calls.table().can_absorb_cancellation =
-            can_absorb_cancellation(&program.run.request.code, program.limits.is_python);
         if let Some(client) = &record.context.client {
             program.pending_calls.table().client_validator = Some(Arc::clone(&client.validator));
         }
@@ -313,13 +310,7 @@ impl Program<'_> {
             .timeline
             .add_slice(&ended.outcome, &slice.call_context.call_log);
         let paused = match (&ended.outcome, &attempt) {
-            (Outcome::Done(done), Ok(_)) => {
-                let mut table = self.pending_calls.table();
-                table
-                    .cancellation_guard
-                    .observe(done, self.limits.is_python);
-                done.paused.as_deref().cloned()
-            }
+            (Outcome::Done(done), Ok(_)) => done.paused.as_deref().cloned(),
             _ => None,
         };
         let mut reply = match &attempt {

@@ -18,7 +18,7 @@ use crate::client_tools::{CallTarget, is_error};
 /// What a step stores about a call to a client's tool.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(in crate::run::program) struct ClientRequest {
-    target: CallTarget,
+    pub(super) target: CallTarget,
     /// Whether the call has passed validation and the limits.
     is_admitted: bool,
     /// The arguments, if validation has converted them.
@@ -172,13 +172,14 @@ impl PendingCallTable {
     pub fn offer_client_calls(&mut self) {
         let mut capacity = OPEN_MAX.saturating_sub(self.offered_count());
         self.has_deferred_offers = false;
+        let is_cancelling = self.is_cancelling();
         for entry in self.open.values_mut() {
             let Some(client) = &entry.call.client else {
                 continue;
             };
             let is_ready =
                 entry.call.stage == Stage::Due && client.is_admitted && !entry.awaits_approval();
-            if !is_ready || self.is_cancel_wanted {
+            if !is_ready || (is_cancelling && !entry.call.outlasts_cancellation) {
                 continue;
             }
             if capacity == 0 {

@@ -1,6 +1,7 @@
 //! The pending calls of a durable program, which outlive a single slice.
 
 mod approvals;
+mod cancelling;
 mod client;
 mod connections;
 mod repeats;
@@ -24,13 +25,13 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument as _;
 use worker_protocol::to_worker::Frame;
-use worker_protocol::{Call, Cancel, Operation, Pause, TimedFrame, ToWorker};
+use worker_protocol::{Call, Cancel, Operation, Origin, Pause, TimedFrame, ToWorker};
 
 pub(super) use self::approvals::{ApprovalRequest, with_reason};
 pub(super) use self::client::ClientRequest;
 use self::secrets::{Relocation, SECRETS_MAX};
 use super::call_task::CallTask;
-use super::cancellation::{self, CancellationGuard};
+use super::cancellation::CancellationGuard;
 use super::inbox::TaskInbox;
 use super::signal_request;
 use super::step::{OpenCall, Stage, failed_answer};
@@ -71,8 +72,6 @@ pub(super) struct PendingCallTable {
     ended: Vec<Arc<CallLog>>,
     is_cancel_wanted: bool,
     is_cancelled: bool,
-    /// See [`cancellation::can_absorb_cancellation`].
-    pub can_absorb_cancellation: bool,
     pub cancellation_guard: CancellationGuard,
     /// The last step left calls with side effects queued; they need another step when there is room.
     has_deferred: bool,
@@ -151,7 +150,6 @@ impl PendingCalls {
                 ended: Vec::new(),
                 is_cancel_wanted: false,
                 is_cancelled: false,
-                can_absorb_cancellation: false,
                 cancellation_guard: CancellationGuard::default(),
                 has_deferred: false,
                 has_deferred_offers: false,
@@ -206,7 +204,12 @@ impl CallHandler for PendingCalls {
                 table.deliver_due_control();
                 return Ok(());
             }
-            CallMessage::Piece(ref chunk) => chunk.id,
+            CallMessage::Piece(ref chunk) => {
+                if table.refuse_message(chunk) {
+                    return Ok(());
+                }
+                chunk.id
+            }
             CallMessage::Want(ref want) => want.id,
         };
         let carried = table.open.get(&id).and_then(|entry| entry.carried.as_ref());
@@ -221,7 +224,7 @@ impl CallHandler for PendingCalls {
 
 impl PendingCallTable {
     fn begin(&mut self, call: Call) -> Result<(), ProtocolViolation> {
-        let (id, in_pieces) = (call.id, call.sends_pieces);
+        let (id, in_pieces, origin) = (call.id, call.sends_pieces, call.origin());
         let streams_body = in_pieces && CallShape::of(call.operation) == CallShape::Request;
         let body_bytes = call.body.as_ref().map_or(0, Vec::len);
         if self.open.contains_key(&id)
@@ -253,15 +256,12 @@ impl PendingCallTable {
             stage,
             approval: None,
             client: None,
+            outlasts_cancellation: origin == Origin::Cleanup || self.is_cancelled,
         };
         self.classify_client_call(&mut call);
         let mut stage = call.stage.clone();
-        let guard = &mut self.cancellation_guard;
-        if self.is_cancelled
-            && stage == Stage::Due
-            && !guard.admit(&call.what, self.can_absorb_cancellation)
-        {
-            let refusal = failed_answer(id, FailureCode::OlderMember, cancellation::REFUSAL);
+        if let Some(failure) = self.call_refusal(&call, origin) {
+            let refusal = failed_answer(id, failure.code, failure.message);
             self.deliver(Frame::Answer(refusal));
             return Ok(());
         }
@@ -483,17 +483,6 @@ impl PendingCallTable {
             Frame::Cancel(_) => (self.is_cancel_wanted, self.is_cancelled) = (false, true),
             _ => {}
         }
-    }
-
-    /// Requests cancellation. The program is notified only after all sent calls have their responses, so that it
-    /// knows what to clean up.
-    pub fn cancel(&mut self) {
-        self.is_cancel_wanted = !self.is_cancelled;
-        self.deliver_due_control();
-    }
-
-    fn is_cancel_due(&self) -> bool {
-        self.is_cancel_wanted && self.sent().next().is_none() && !self.has_claimed_calls
     }
 
     fn deliver_due_control(&mut self) {

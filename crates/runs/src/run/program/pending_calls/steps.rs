@@ -44,12 +44,12 @@ impl PendingCallTable {
     pub fn release(&mut self) -> Vec<u32> {
         let at_ms = now_ms();
         let capacity = self.sent_max().saturating_sub(self.sent().count());
+        let is_cancelling = self.is_cancelling();
         let mut due = self
             .open
             .values_mut()
-            .filter(|entry| {
-                entry.call.stage == Stage::Due && !entry.is_held && !self.is_cancel_wanted
-            })
+            .filter(|entry| entry.call.stage == Stage::Due && !entry.is_held)
+            .filter(|entry| !is_cancelling || entry.call.outlasts_cancellation)
             .filter(|entry| !entry.awaits_approval() && entry.call.client.is_none());
         let released = due
             .by_ref()

@@ -7,7 +7,7 @@ const { ByteQueue } = require("internal:net/byte_queue");
 const { callError } = require("internal:net/outbound/errors");
 const lifetime = require("internal:net/tcp/lifetime");
 
-const { closeCall, countKeptCalls, openCall, reportException, sendPiece, wantPiece } = internal;
+const { closeCall, countKeptCalls, currentOrigin, openCall, reportException, sendPiece, wantPiece } = internal;
 const { untrackedNowMs: nowMs } = host;
 const { parse, stringify } = JSON;
 
@@ -33,6 +33,17 @@ const isHeartbeat = (bytes) =>
   bytes.length <= 512 && bytes[12] === 0xdd && bytes[13] === 0x07 && bytes[18] === 1 &&
   String.fromCharCode(...bytes).includes("maxAwaitTimeMS\0");
 
+/** Bytes to send, which code of one origin has written. */
+class Output extends ByteQueue {
+  origin;
+
+  /** @param {number} origin */
+  constructor(origin) {
+    super();
+    this.origin = origin;
+  }
+}
+
 class TcpConnection {
   id = ++lastId;
   /** The real host and port, once the node has connected. */
@@ -57,8 +68,10 @@ class TcpConnection {
   /** @type {Net.EndpointListener | undefined} */
   #listener = undefined;
   #inbox = new ByteQueue();
-  /** Bytes, and control messages as JSON. @type {(ByteQueue | string)[]} */
+  /** Bytes, and control messages as JSON. @type {(Output | string)[]} */
   #outbox = [];
+  /** The origin of the bytes sent last. A driver that answers the server's reply acts for the same code. */
+  #origin = currentOrigin();
   /** The message that the node has not confirmed. @type {Uint8Array | string | undefined} */
   #inFlight = undefined;
   #sent = 0;
@@ -124,9 +137,11 @@ class TcpConnection {
   write(chunks, onDone) {
     if (this.#end?.error !== undefined) return "ECONNRESET";
     if (this.#end !== undefined || this.#isShutDown || this.#isClosing) return "EPIPE";
+    const origin = currentOrigin();
     for (const chunk of chunks) {
       if (chunk.length === 0) continue;
-      if (!(this.#outbox.at(-1) instanceof ByteQueue)) this.#outbox.push(new ByteQueue());
+      const last = this.#outbox.at(-1);
+      if (!(last instanceof Output) || last.origin !== origin) this.#outbox.push(new Output(origin));
       /** @type {ByteQueue} */ (this.#outbox.at(-1)).push(new Uint8Array(chunk));
       this.unsentBytes += chunk.length;
     }
@@ -219,7 +234,7 @@ class TcpConnection {
       this.#isHandshaking = false;
       this.#outbox.unshift(message);
     } else {
-      const queue = new ByteQueue();
+      const queue = new Output(this.#origin);
       queue.push(message);
       this.#outbox.unshift(queue);
     }
@@ -263,6 +278,7 @@ class TcpConnection {
       wanted: () => guarded(() => this.#wanted()),
       ended: (reason) => guarded(() => this.#answered({ reason })),
     });
+    this.#call.origin = this.#origin;
   }
 
   #closeCall() {
@@ -363,13 +379,14 @@ class TcpConnection {
     } else {
       const bytes = next.take(PIECE_BYTES_MAX);
       this.#inFlight = bytes;
+      this.#origin = next.origin;
       if (!isHeartbeat(bytes)) this.isUnanswered = this.isUsed = true;
     }
     if (typeof next === "string" || next.length === 0) this.#outbox.shift();
     this.#isWanted = false;
     this.#sent++;
     this.lastTrafficMs = nowMs();
-    sendPiece(this.#call, this.#inFlight, undefined);
+    sendPiece(this.#call, this.#inFlight, undefined, this.#origin);
   }
 
   #requestInput() {

@@ -1,0 +1,109 @@
+"""Tells the clean-up of a cancelled task from its other code, because the node lets only clean-up have side effects.
+
+The stack shows whether code runs in a `finally` block or in the exit of a `with`. A context variable marks the asyncio
+tasks and callbacks that such code schedules.
+"""
+
+import ast
+import dis
+import linecache
+import sys
+from bisect import bisect_right
+from contextvars import Context, ContextVar, copy_context
+from types import CodeType, FrameType
+
+from . import cells, runs
+
+# The instructions with which a frame waits, after `GET_AWAITABLE`, and that one's argument after `__aexit__`.
+_AWAITING = frozenset(("LOAD_CONST", "SEND", "YIELD_VALUE", "RESUME", "CLEANUP_THROW"))
+_AFTER_AEXIT = 2
+# Their `finally` blocks may schedule work that is no clean-up.
+_RUNTIME_PACKAGES = ("_mcp_v8.", "asyncio.", "pyodide.")
+
+type Position = tuple[int, int]
+type Block = tuple[Position, Position]
+
+_is_scheduled_by_cleanup = ContextVar("is_scheduled_by_cleanup", default=False)
+_instructions: dict[CodeType, list[dis.Instruction]] = {}
+# For each file, its `finally` blocks with the line of each one's `try`.
+_finally_blocks: dict[str, list[tuple[int, Block]]] = {}
+
+
+def watch_cleanup() -> None:
+    runs.current.is_cancelling = True
+
+
+def is_in_cleanup() -> bool:
+    if _is_scheduled_by_cleanup.get():
+        return True
+    frame: FrameType | None = sys._getframe().f_back
+    while frame is not None:
+        if _is_cleaning_up(frame):
+            return True
+        frame = frame.f_back
+    return False
+
+
+def keep_origin(context: Context | None) -> Context | None:
+    """Returns the context in which a task or callback that the running code schedules must run."""
+    if not runs.current.is_cancelling or not is_in_cleanup():
+        return context
+    marked = copy_context() if context is None else context.copy()
+    marked.run(_is_scheduled_by_cleanup.set, True)
+    return marked
+
+
+def _is_cleaning_up(frame: FrameType) -> bool:
+    code = frame.f_code
+    if not code.co_exceptiontable or str(frame.f_globals.get("__name__")).startswith(_RUNTIME_PACKAGES):
+        return False
+    if code not in _instructions:
+        _instructions[code] = list(dis.get_instructions(code))
+    instructions = _instructions[code]
+    index = bisect_right(instructions, frame.f_lasti, key=lambda instruction: instruction.offset) - 1
+    return index >= 0 and (_is_leaving_with(instructions, index) or _is_in_finally(code, instructions[index]))
+
+
+def _is_leaving_with(instructions: list[dis.Instruction], index: int) -> bool:
+    """Both ends of a `with` have the same position in the source, so only the bytecode tells them apart."""
+    current = instructions[index]
+    if current.opname == "CALL":
+        # The compiler's three arguments have the position of its call, unlike those that the source passes.
+        arguments = instructions[max(index - 3, 0) : index]
+        return current.arg == 3 and all(it.argrepr == "None" and it.positions == current.positions for it in arguments)
+    while index > 0 and instructions[index].opname in _AWAITING:
+        index -= 1
+    awaited = instructions[index]
+    return current.opname == "WITH_EXCEPT_START" or (awaited.opname == "GET_AWAITABLE" and awaited.arg == _AFTER_AEXIT)
+
+
+def _is_in_finally(code: CodeType, instruction: dis.Instruction) -> bool:
+    """The compiler leaves no trace of a `finally` block on the path without an exception, so this needs the source."""
+    positions = instruction.positions
+    if positions is None or positions.lineno is None:
+        return False
+    if code.co_filename not in _finally_blocks:
+        _finally_blocks[code.co_filename] = _read_finally_blocks(code.co_filename)
+    position = (positions.lineno, positions.col_offset or 0)
+    # A function that is only defined in the block is no clean-up.
+    defined = None if code.co_name == "<module>" else code.co_firstlineno
+    return any(
+        start <= position <= end and (defined is None or defined <= try_line)
+        for try_line, (start, end) in _finally_blocks[code.co_filename]
+    )
+
+
+def _read_finally_blocks(filename: str) -> list[tuple[int, Block]]:
+    source = "".join(cells.sources.get(filename) or linecache.getlines(filename))
+    if "finally" not in source:
+        return []
+    try:
+        tree = cells.parse(source, filename)
+    except SyntaxError:
+        return []
+    blocks = []
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Try | ast.TryStar) and node.finalbody:
+            first, last = node.finalbody[0], node.finalbody[-1]
+            blocks.append((node.lineno, ((first.lineno, first.col_offset), (last.end_lineno or 0, last.end_col_offset or 0))))
+    return blocks

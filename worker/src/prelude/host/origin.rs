@@ -1,0 +1,110 @@
+//! Finds clean-up code on the stack, for `js/run/origin.js`.
+
+use core::ffi::{c_int, c_void};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+
+use super::SCRIPT_PREFIX;
+use crate::source::finally_blocks::{Region, Regions};
+
+const FRAMES_EXAMINED_MAX: usize = 1000;
+/// The script that examines the stack. Its frames are not part of what it asks about.
+const OWN_SCRIPT: &str = "run/origin";
+
+thread_local! {
+    /// The scripts that have been on an examined stack, by id.
+    static SCRIPTS: RefCell<BTreeMap<usize, Regions>> = const { RefCell::new(BTreeMap::new()) };
+    /// The number of `using` disposals on the stack.
+    static DISPOSALS: Cell<u32> = const { Cell::new(0) };
+}
+
+unsafe extern "C" {
+    /// The original `Runtime_DisposeDisposableStack`. `build.rs` has the linker provide it under this name.
+    #[link_name = "__real__ZN2v88internal30Runtime_DisposeDisposableStackEiPmPNS0_7IsolateE"]
+    fn real_dispose(count: c_int, arguments: *mut usize, isolate: *mut c_void) -> usize;
+
+    /// `v8::StackFrame::GetSourcePosition`
+    #[link_name = "_ZNK2v810StackFrame17GetSourcePositionEv"]
+    fn source_position(frame: *const v8::StackFrame) -> c_int;
+}
+
+/// Wraps the function that V8 calls at the end of a block with `using`, and again after each disposal that it has
+/// awaited. A disposal has no position in the source.
+#[unsafe(export_name = "__wrap__ZN2v88internal30Runtime_DisposeDisposableStackEiPmPNS0_7IsolateE")]
+#[unsafe(link_section = ".wrap.dispose")]
+unsafe extern "C" fn dispose(count: c_int, arguments: *mut usize, isolate: *mut c_void) -> usize {
+    DISPOSALS.set(DISPOSALS.get() + 1);
+    // SAFETY: the caller's arguments are passed on unchanged.
+    let value = unsafe { real_dispose(count, arguments, isolate) };
+    DISPOSALS.set(DISPOSALS.get() - 1);
+    value
+}
+
+/// `findCleanup(scheduler)`: returns whether clean-up has called the running function. If only that function itself is
+/// in a `finally` block, returns a number that identifies it.
+///
+/// `scheduler` is such a number if the current job was scheduled from there, and otherwise `false`. The job is then
+/// clean-up, unless it continues that function after an `await`, in which case the function's position decides.
+pub fn find_cleanup(
+    scope: &mut v8::PinScope<'_, '_>,
+    arguments: v8::FunctionCallbackArguments<'_>,
+    mut result: v8::ReturnValue<'_, v8::Value>,
+) {
+    result.set_bool(DISPOSALS.get() > 0);
+    if DISPOSALS.get() > 0 {
+        return;
+    }
+    let Some(trace) = v8::StackTrace::current_stack_trace(scope, FRAMES_EXAMINED_MAX) else {
+        return;
+    };
+    let scheduler = v8::Local::<v8::Number>::try_from(arguments.get(0));
+    let scheduler = scheduler.ok().map(|number| number.value() as u64);
+    let count = trace.get_frame_count();
+    let mut is_scheduled = scheduler.is_some() && count < FRAMES_EXAMINED_MAX;
+    let mut is_innermost = true;
+    let mut innermost_cleanup = None;
+    for index in 0..count {
+        let Some(frame) = trace.get_frame(scope, index) else {
+            return;
+        };
+        let name = frame.get_script_name(scope);
+        let name = name.map_or_else(String::new, |name| name.to_rust_string_lossy(scope));
+        // A `finally` block of a built-in module may run callbacks that are no clean-up.
+        if let Some(builtin) = name.strip_prefix(SCRIPT_PREFIX) {
+            is_innermost &= builtin == OWN_SCRIPT;
+            continue;
+        }
+        let region = region_of(scope, frame);
+        let function = ((frame.get_script_id() as u64) << 24) | u64::from(region.function);
+        if region.is_finally {
+            if !is_innermost {
+                return result.set_bool(true);
+            }
+            innermost_cleanup = Some(function);
+        }
+        is_scheduled &= scheduler != Some(function);
+        is_innermost = false;
+    }
+    match innermost_cleanup {
+        Some(function) if !is_scheduled => result.set_double(function as f64),
+        _ => result.set_bool(is_scheduled),
+    }
+}
+
+fn region_of(scope: &v8::PinScope<'_, '_>, frame: v8::Local<'_, v8::StackFrame>) -> Region {
+    if frame.is_wasm() {
+        return Region::default();
+    }
+    let read = || {
+        let source = frame.get_script_source(scope);
+        source.map_or_else(Regions::default, |source| {
+            Regions::read(&source.to_rust_string_lossy(scope))
+        })
+    };
+    // SAFETY: the frame is a live handle.
+    let position = unsafe { source_position(&raw const *frame) };
+    SCRIPTS.with_borrow_mut(|scripts| {
+        let regions = scripts.entry(frame.get_script_id()).or_insert_with(read);
+        usize::try_from(position).map_or_else(|_| Region::default(), |at| regions.at(at))
+    })
+}

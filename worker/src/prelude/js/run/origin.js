@@ -1,0 +1,132 @@
+// Tells the clean-up of a cancelled task from its other code, because the node lets only clean-up have side effects.
+//
+// Nothing is examined until the task is cancelled. From then on, the stack shows whether code runs in a `finally` block
+// or a disposal (`../../host/origin.rs`), and whatever clean-up schedules is marked, so that it is clean-up too.
+
+const { Promise, ReflectApply, define, uncurryThis } = internal.primordials;
+const { PROGRAM, pauseHooks } = internal;
+const { findCleanup, setPromiseHooks, shared } = host;
+const { WeakMap } = globalThis;
+const WeakMapPrototypeGet = uncurryThis(WeakMap.prototype.get);
+const WeakMapPrototypeSet = uncurryThis(WeakMap.prototype.set);
+const { finally: promiseFinally } = Promise.prototype;
+
+// The values of `Origin` in `worker-protocol`.
+const UNKNOWN = 0;
+const UNEXAMINED = 1;
+const ORDINARY = 2;
+const CLEANUP = 3;
+
+/**
+ * What `findCleanup` said where each promise was created, if that was in clean-up. Undefined until the cancellation.
+ * @type {WeakMap<object, true | number> | undefined}
+ */
+let marks;
+/** The mark of the promise whose job is running. @type {boolean | number} */
+let jobMark = false;
+/** The number of `asCleanup` calls on the stack. */
+let depth = 0;
+/** The hooks of `node:async_hooks` and `node:v8`. @type {Prelude.PromiseHooks} */
+let otherHooks = { init: undefined, before: undefined, after: undefined, settled: undefined };
+
+/** In a Python run, the JavaScript on the stack is the interpreter's. @returns {boolean | number} */
+const examine = () => depth > 0 || jobMark === true || (!internal.isPythonRun() && findCleanup(jobMark));
+
+/** @returns {void} */
+const installHooks = () => {
+  const { init, before, after, settled } = otherHooks;
+  const marked = marks;
+  if (marked === undefined) {
+    setPromiseHooks(init, before, after, settled);
+    return;
+  }
+  setPromiseHooks(
+    (/** @type {object} */ promise, /** @type {unknown} */ parent) => {
+      const mark = examine();
+      if (mark !== false) WeakMapPrototypeSet(marked, promise, mark);
+      init?.(promise, parent);
+    },
+    (/** @type {object} */ promise) => {
+      before?.(promise);
+      jobMark = WeakMapPrototypeGet(marked, promise) ?? false;
+    },
+    (/** @type {object} */ promise) => {
+      jobMark = false;
+      after?.(promise);
+    },
+    settled,
+  );
+};
+
+/** @param {typeof marks} next */
+const setMarks = (next) => {
+  if (marks === next) return;
+  marks = next;
+  jobMark = false;
+  installHooks();
+};
+
+internal.setPromiseHooks = (init, before, after, settled) => {
+  otherHooks = { init, before, after, settled };
+  installHooks();
+};
+
+internal.watchCleanup = () => {
+  if (marks !== undefined) return;
+  setMarks(new WeakMap());
+  internal.onRunEnd(() => setMarks(undefined));
+  internal.watchPythonCleanup();
+};
+
+pauseHooks[pauseHooks.length] = () => {
+  const aside = marks;
+  setMarks(undefined);
+  return () => setMarks(aside);
+};
+
+/** @returns {boolean} */
+const isInCleanup = () => marks !== undefined && examine() !== false;
+
+/** @type {Prelude.Internal["asCleanup"]} */
+const asCleanup = (callback, receiver, args) => {
+  depth++;
+  try {
+    return ReflectApply(callback, receiver, args);
+  } finally {
+    depth--;
+  }
+};
+
+internal.CLEANUP = CLEANUP;
+internal.asCleanup = asCleanup;
+internal.isInCleanup = isInCleanup;
+
+internal.keepOrigin = (callback) => {
+  if (!isInCleanup()) return callback;
+  /** @this {unknown} @param {unknown[]} args */
+  return function (...args) {
+    return asCleanup(callback, this, args);
+  };
+};
+
+internal.unexaminedOrigin = () => (shared[PROGRAM] === 0 ? UNKNOWN : UNEXAMINED);
+
+internal.currentOrigin = () => {
+  if (marks === undefined) return shared[PROGRAM] === 0 ? UNKNOWN : UNEXAMINED;
+  return isInCleanup() || internal.isPythonInCleanup() ? CLEANUP : ORDINARY;
+};
+
+internal.resetOrigin = () => {
+  depth = 0;
+  jobMark = false;
+};
+
+const marking = {
+  /** @param {unknown} onFinally */
+  finally(onFinally) {
+    const isMarked = shared[PROGRAM] !== 0 && typeof onFinally === "function" && !internal.isPythonRun();
+    return ReflectApply(promiseFinally, this, [isMarked ? () => asCleanup(onFinally, undefined, []) : onFinally]);
+  },
+};
+
+define(Promise.prototype, "finally", marking.finally, false);

@@ -6,7 +6,7 @@ declare namespace Prelude {
     setAsyncContext: (context: unknown) => void;
     /** Runs the microtasks. */
     checkpoint: () => void;
-    exitBy: (error: Error) => void;
+    exitRun: (error: Error | undefined) => void;
     nowMs: () => number;
     /** Like `Date.now`, for a time that the run's code does not receive. */
     untrackedDateMs: () => number;
@@ -25,6 +25,7 @@ declare namespace Prelude {
     LOOP_FLAGS: number;
     /** Runs ticks and microtasks until both queues are empty. */
     checkpoint: () => void;
+    discardTicks: () => void;
     queueTick: (callback: Function, args: unknown[]) => void;
 
     // time/timers

@@ -65,7 +65,7 @@ async fn top_level_using_disposes_in_reverse_order() {
             "a",
             "is pending",
         ),
-        ("using a = sync('a'); process.exit(0)", "a", "undefined"),
+        ("using a = sync('a'); process.exit(0)", "", "undefined"),
     ] {
         for language in ["javascript", "typescript"] {
             let (_, reply) = node

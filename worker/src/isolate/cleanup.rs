@@ -29,6 +29,10 @@ impl<'s> Evaluator<'_, 's, '_> {
                 Ok(paused) => return Ok(paused),
                 Err(failure) => Err(failure),
             };
+            if self.state.has_exited() {
+                self.checkpoint();
+                return outcome.map(DrainOutcome::Ended);
+            }
             if self.awaits_other_cleanup() {
                 if let Err(Failure::Thrown(thrown)) = outcome {
                     self.cleanup.deferred_error = Some(v8::Global::new(self.scope, thrown.value));

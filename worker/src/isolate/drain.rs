@@ -50,11 +50,18 @@ impl<'s> Evaluator<'_, 's, '_> {
         let mut has_emitted_before_exit = false;
         loop {
             self.checkpoint();
+            if let Some(outcome) = self.exit_outcome() {
+                return outcome.map(DrainOutcome::Ended);
+            }
             if let Some(value) = self.take_uncaught() {
                 if !self.is_disposing() && !self.awaits_other_cleanup() {
                     return Err(Thrown::new(value).into());
                 }
                 self.defer_uncaught(value);
+                continue;
+            }
+            // A listener for unhandled rejections may have exited.
+            if self.state.has_exited() {
                 continue;
             }
             if self.cleanup.is_cancel_postponed && !Prelude::has_cleanup_call(self.scope) {
@@ -280,6 +287,7 @@ impl<'s> Evaluator<'_, 's, '_> {
     /// Dispatches a frame from the node.
     pub(super) fn handle_frame(&mut self, word: Option<to_worker::Frame>) {
         match word {
+            _ if self.state.has_exited() => {}
             Some(to_worker::Frame::Pause(_)) => self.is_pause_wanted = true,
             Some(to_worker::Frame::CancelNotice(_)) => {
                 Prelude::notify_program(self.scope, ProgramEvent::WillBeCancelled)
@@ -319,7 +327,12 @@ impl<'s> Evaluator<'_, 's, '_> {
 
     pub(super) fn checkpoint(&mut self) {
         loop {
-            self.prelude.run_ticks_and_microtasks(self.scope);
+            if !self.state.has_exited() {
+                self.prelude.run_ticks_and_microtasks(self.scope);
+            }
+            if self.state.has_exited() {
+                return Prelude::discard_ticks_and_microtasks(self.scope);
+            }
             let platform = self.state.platform.borrow();
             let Some(platform) = platform.as_ref() else {
                 return;

@@ -5,6 +5,7 @@ use worker_protocol::ErrorKind;
 use super::errors::{Failure, Thrown};
 use super::run::Evaluator;
 use crate::prelude::Prelude;
+use crate::run_state::Exit;
 
 /// Node's exit code after an uncaught error.
 const UNCAUGHT_EXIT_CODE: i32 = 1;
@@ -23,6 +24,15 @@ impl<'s> Evaluator<'_, 's, '_> {
     pub(super) fn take_listener_error(&mut self) -> Option<Thrown<'s>> {
         let error = self.state.uncaught.take()?;
         Some(Thrown::new(v8::Local::new(self.scope, error)))
+    }
+
+    /// The outcome of a run that has called `process.exit()`.
+    pub(super) fn exit_outcome(&mut self) -> Option<Outcome<'s>> {
+        let exit = self.state.exit.borrow();
+        Some(match exit.as_ref()? {
+            Exit::Success => Ok(v8::undefined(self.scope).into()),
+            Exit::Failure(error) => Err(Thrown::new(v8::Local::new(self.scope, error)).into()),
+        })
     }
 
     /// Emits `beforeExit` if the process ends with this run, unless `has_emitted` says that the loop has done nothing

@@ -39,7 +39,7 @@ pub unsafe extern "C" fn on_promise_reject(message: v8::PromiseRejectMessage) {
 impl<'s> Evaluator<'_, 's, '_> {
     /// Takes the error that ends the run: an uncaught exception, or a rejection that no global listener has handled.
     pub fn take_uncaught(&mut self) -> Option<v8::Local<'s, v8::Value>> {
-        loop {
+        while !self.state.has_exited() {
             if let Some(thrown) = self.state.uncaught.take() {
                 return Some(v8::Local::new(self.scope, thrown));
             }
@@ -64,6 +64,7 @@ impl<'s> Evaluator<'_, 's, '_> {
             }
             self.checkpoint();
         }
+        None
     }
 }
 

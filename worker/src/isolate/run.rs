@@ -97,6 +97,9 @@ impl Isolate<'_, '_, '_> {
             evaluator.evaluate_and_drain(run, run.language())
         });
         self.state.is_python_run.set(false);
+        if self.state.has_exited() {
+            self.state.exit.take();
+        }
         done.supports_python = true;
         done.warnings.extend(self.state.warnings.take());
         done.random_state_packages
@@ -178,13 +181,7 @@ impl<'s> Evaluator<'_, 's, '_> {
         self.prelude.leave_connections(self.scope, true);
         self.end_calls(&mut done.warnings);
         self.warn_of_skipped_cleanup(&mut done.warnings);
-        let exit = self.state.exit.take();
-        let outcome = outcome.or_else(|failure| match (&failure, exit) {
-            (Failure::Thrown(thrown), Some(exit)) if exit == thrown.value => {
-                Ok(v8::undefined(self.scope).into())
-            }
-            _ => Err(failure),
-        });
+        let outcome = self.exit_outcome().unwrap_or(outcome);
         if outcome
             .as_ref()
             .is_ok_and(|value| self.is_uncalled_program(*value, &run.code))
@@ -197,6 +194,14 @@ impl<'s> Evaluator<'_, 's, '_> {
             self.prelude.set_last_result(self.scope, *value);
         }
         let outcome = outcome.and_then(|value| self.render(value, run, &mut done));
+        // Rendering runs `toJSON` methods and getters.
+        let outcome = match self.exit_outcome() {
+            Some(exit) if outcome.is_err() => {
+                self.checkpoint();
+                exit.and_then(|value| self.render(value, run, &mut done))
+            }
+            _ => outcome,
+        };
         if let Err(failure) = outcome {
             done.error = Some(match failure {
                 Failure::Ours(error) => error,

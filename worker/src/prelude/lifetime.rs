@@ -3,6 +3,7 @@
 
 use super::shared::LoopFlag;
 use super::{Prelude, host};
+use crate::run_state::State;
 
 impl Prelude {
     /// Runs `process.nextTick` callbacks and microtasks until both queues are empty.
@@ -10,9 +11,23 @@ impl Prelude {
         if !self.shared.has_flag(LoopFlag::Ticks) {
             scope.perform_microtask_checkpoint();
         }
-        if self.shared.has_flag(LoopFlag::Ticks) {
+        if self.shared.has_flag(LoopFlag::Ticks) && !State::current().has_exited() {
             Self::is_true(scope, "checkpoint");
         }
+    }
+
+    /// Discards the ticks and microtasks of a run that has exited.
+    pub fn discard_ticks_and_microtasks(scope: &mut v8::PinScope<'_, '_>) {
+        let set_terminating = |isolate: &v8::Isolate, is_terminating: bool| match is_terminating {
+            true => isolate.terminate_execution(),
+            false => isolate.cancel_terminate_execution(),
+        };
+        set_terminating(scope, false);
+        Self::is_true(scope, "discardTicks");
+        // V8 has no other way to empty its queue than to be terminated in a microtask.
+        set_terminating(scope, true);
+        scope.perform_microtask_checkpoint();
+        set_terminating(scope, false);
     }
 
     /// Whether this run has registered a hook or changed its exit state.

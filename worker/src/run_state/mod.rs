@@ -23,6 +23,13 @@ pub struct Rejection {
     pub context: v8::Global<v8::Value>,
 }
 
+/// How `process.exit()` has ended a run.
+pub enum Exit {
+    Success,
+    /// The exit code was not 0, and the run fails with this error.
+    Failure(v8::Global<v8::Value>),
+}
+
 /// The state shared between V8's callbacks and the run. A worker has one isolate on one thread.
 #[derive(Default)]
 pub struct State {
@@ -34,8 +41,8 @@ pub struct State {
     pub random_state_packages: RefCell<Vec<String>>,
     /// The first uncaught error from a timer, listener or microtask.
     pub uncaught: RefCell<Option<v8::Global<v8::Value>>>,
-    /// The value that `process.exit()` threw to end the run successfully.
-    pub exit: RefCell<Option<v8::Global<v8::Value>>>,
+    /// Set from a call of `process.exit()` until the end of its run.
+    pub exit: RefCell<Option<Exit>>,
     /// Rejected promises without a handler, in the order of their rejection.
     pub rejections: RefCell<Vec<Rejection>>,
     /// Promises that received a handler after their rejection had been reported as unhandled.
@@ -70,6 +77,11 @@ impl State {
     /// The state of this thread's isolate.
     pub fn current() -> Rc<State> {
         CURRENT.with(Rc::clone)
+    }
+
+    /// Whether the run has called `process.exit()`, so that none of its code may run.
+    pub fn has_exited(&self) -> bool {
+        self.exit.borrow().is_some()
     }
 }
 

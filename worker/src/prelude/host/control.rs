@@ -129,9 +129,14 @@ pub fn checkpoint(
     _result: v8::ReturnValue<'_, v8::Value>,
 ) {
     scope.perform_microtask_checkpoint();
+    // The caller must stop too if a microtask has called `process.exit()`.
+    if State::current().has_exited() {
+        let isolate: &v8::Isolate = scope;
+        isolate.terminate_execution();
+    }
 }
 
-/// `stopping()`: returns whether the run is ending because of an uncaught error or an unhandled rejection.
+/// `stopping()`: returns whether the run is ending because of an uncaught error, an unhandled rejection or an exit.
 pub fn stopping(
     _scope: &mut v8::PinScope<'_, '_>,
     _arguments: v8::FunctionCallbackArguments<'_>,
@@ -139,7 +144,7 @@ pub fn stopping(
 ) {
     let state = State::current();
     let stopping = state.uncaught.borrow().is_some() || !state.rejections.borrow().is_empty();
-    result.set_bool(stopping);
+    result.set_bool(stopping || state.has_exited());
 }
 
 /// `provokeArrayBufferLimit()`: forces an ArrayBuffer allocation to fail and returns V8's error message for it.

@@ -3,14 +3,14 @@
 use super::SCRIPT_PREFIX;
 use crate::address_space::written_pages;
 use crate::positions::is_submitted_script;
-use crate::run_state::{State, array_buffers};
+use crate::run_state::{Exit, State, array_buffers};
 
 /// Adds this module's functions to `host`.
 pub fn install<'s>(scope: &mut v8::PinScope<'s, '_>, host: v8::Local<'s, v8::Object>) {
     define!(scope, host, {
         "asyncContext" => async_context,
         "setAsyncContext" => set_async_context,
-        "exitBy" => exit_by,
+        "exitRun" => exit_run,
         "isCalledFromModule" => is_called_from_module,
         "setPromiseHooks" => set_promise_hooks,
         "memoryUsage" => memory_usage,
@@ -40,14 +40,21 @@ pub fn set_async_context(
     scope.set_continuation_preserved_embedder_data(arguments.get(0));
 }
 
-/// `exitBy(error)`: marks `error` as an exit request. A run that ends with it succeeds without a result.
-pub fn exit_by(
+/// `exitRun(error)`: ends the run at V8's next check for interrupts, past all handlers. Without `error`, it succeeds.
+pub fn exit_run(
     scope: &mut v8::PinScope<'_, '_>,
     arguments: v8::FunctionCallbackArguments<'_>,
     _result: v8::ReturnValue<'_, v8::Value>,
 ) {
-    let error = v8::Global::new(scope, arguments.get(0));
-    State::current().exit.replace(Some(error));
+    let error = arguments.get(0);
+    let exit = if error.is_undefined() {
+        Exit::Success
+    } else {
+        Exit::Failure(v8::Global::new(scope, error))
+    };
+    State::current().exit.replace(Some(exit));
+    let isolate: &v8::Isolate = scope;
+    isolate.terminate_execution();
 }
 
 /// `isCalledFromModule()`: returns whether the calling function was itself called by code in a file, a package or a

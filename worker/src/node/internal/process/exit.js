@@ -2,7 +2,7 @@
 
 const { validateInteger } = require("internal:validators");
 const { exitState, peekExitState, process } = internal;
-const { exitBy } = host;
+const { exitRun } = host;
 
 class ProcessExit extends Error {
   name = "ProcessExit";
@@ -43,7 +43,7 @@ const emitExit = () => {
 };
 
 /**
- * Ends the run by throwing an error, which fails it only if the exit code is not 0.
+ * Ends the run at once, and fails it if the exit code is not 0. No `catch`, `finally` or disposal runs.
  * @param {unknown} [code]
  * @returns {never}
  */
@@ -51,11 +51,14 @@ const exit = (code) => {
   if (code !== undefined) setExitCode(code);
   emitExit();
   const status = getExitCode() ?? 0;
-  // From here on the error carries the code. If it is caught, the run continues as if `exit` had not been called.
+  // From here on the error carries the code.
   setExitCode(undefined);
   const error = new ProcessExit(`process.exit(${status}) was called`, status);
-  if (status === 0) exitBy(error);
-  throw error;
+  // The interpreter would not survive the loss of its frames.
+  if (internal.isPythonRun()) throw error;
+  exitRun(status === 0 ? undefined : error);
+  // V8 terminates the code at a loop's next iteration.
+  for (;;);
 };
 
 const emitBeforeExit = () => {

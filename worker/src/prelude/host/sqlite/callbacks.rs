@@ -87,6 +87,11 @@ pub fn call<'s>(
     let undefined: Value<'s> = v8::undefined(scope).into();
     v8::tc_scope!(let scope, scope);
     function.call(scope, undefined, arguments).ok_or_else(|| {
+        // The failure becomes an exception, which must not replace the termination by `process.exit()`.
+        if scope.has_terminated() {
+            let isolate: &v8::Isolate = scope;
+            isolate.terminate_execution();
+        }
         let thrown = scope.exception().unwrap_or(undefined);
         Failure::Thrown(v8::Global::new(scope, thrown))
     })

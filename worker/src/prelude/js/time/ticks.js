@@ -45,3 +45,11 @@ internal.checkpoint = () => {
     runMicrotasks();
   } while (queue.length > 0);
 };
+
+// `process.exit` skips the `finally` blocks that would have reset the rest.
+internal.discardTicks = () => {
+  queue = list();
+  shared[LOOP_FLAGS] &= ~HAS_TICKS;
+  setAsyncContext(undefined);
+  internal.resetOrigin();
+};

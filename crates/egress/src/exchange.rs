@@ -256,8 +256,8 @@ impl CallOutput {
             bytes,
             is_text,
             end: end.map(|end| serde_json::to_string(&end).expect("the value serializes to JSON")),
-..BodyChunk::default()
-}
+            ..BodyChunk::default()
+        }
     }
 
     /// Returns false if the run has ended.

@@ -105,7 +105,11 @@ impl ConnectionTable {
             return None;
         }
         let Request { id, .. } = parse(request).ok()?;
-        let connection = self.state().entries.get(&id).map(|entry| Arc::clone(&entry.connection));
+        let connection = self
+            .state()
+            .entries
+            .get(&id)
+            .map(|entry| Arc::clone(&entry.connection));
         let to = match connection {
             Some(connection) => connection.destination.clone(),
             None => self.target_of(request)?.destination,

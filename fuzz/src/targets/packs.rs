@@ -95,8 +95,8 @@ async fn read_pack(
         topic: Topic::ReadPack.into(),
         request: json!({"pack": id, "offset": offset, "length": length}).to_string(),
         body: Vec::new(),
-..BlockingCall::default()
-};
+        ..BlockingCall::default()
+    };
     Box::pin(workspace.answer(call, None)).await.bytes
 }
 
@@ -134,8 +134,8 @@ async fn check_download(entry: &str, offset: u64, length: u64) -> bool {
         topic: Topic::StorePack.into(),
         request: json!({"unused": []}).to_string(),
         body: PACK_CONTENTS.to_vec(),
-..BlockingCall::default()
-};
+        ..BlockingCall::default()
+    };
     Box::pin(workspace.answer(store, None)).await;
     // This read puts the pack into the cache, where the download finds it.
     let whole = (

@@ -124,7 +124,8 @@ class TaskTests(ClusterTest):
 
     def test_cancelling_awaits_claimed_calls_and_withdraws_the_others(self) -> None:
         code = """const settled = await Promise.allSettled([tools.pay({n: 1}), tools.pay({n: 2})]);
-            await tools.pay({undo: settled.map(({value, reason}) => value ?? reason.name)})"""
+            try { await tools.pay({n: 3}) }
+            finally { await tools.pay({undo: settled.map(({value, reason}) => value ?? reason.name)}) }"""
         task = self.task(code, PAY)
         [call] = task.claim()
         task.client.call(f"{task.path}/cancel", {})
@@ -134,6 +135,7 @@ class TaskTests(ClusterTest):
         self.assertEqual(cleanup["arguments"], {"undo": ["paid", "AbortError"]})
         task.answer(cleanup)
         self.assertEqual(task.end()["status"], "cancelled")
+        self.assertRegex(str(task.end()["report"]["warnings"]), "were not sent: tool .*pay")
 
     def test_an_aborted_call_is_withdrawn(self) -> None:
         task = self.task("await tools.pay({}, {signal: AbortSignal.timeout(100)}).catch(() => {}); await signal('end')", PAY)

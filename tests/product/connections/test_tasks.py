@@ -125,6 +125,43 @@ class Cancellation(ConnectionTest):
         self.client.call(f"{task.path}/cancel", method="POST")
         self.assertEqual((task.end()["status"], rows(self.name)), ("cancelled", 1))
 
+    def cancel(self, code, **fields):
+        """Cancels a task while it waits, and returns its warnings."""
+        task = self.client.task(code, **{"input": self.name, **fields})
+        task.waiting("parked")
+        self.client.call(f"{task.path}/cancel", method="POST")
+        self.assertEqual(task.end()["status"], "cancelled")
+        return warnings_of(task.end())
+
+    def test_only_the_clean_up_writes(self):
+        for code in (
+            f'{BEGIN} db.on("error", () => {{}}); try {{ await signal("go") }} catch {{ await db.query("commit") }}',
+            'try { await signal("go") } catch { await insert(newPool(input), input) }',
+            'let db; try { await signal("go") } catch {} finally { db = await newClient(input) } await insert(db, input)',
+        ):
+            with self.subTest(code):
+                self.assertRegex(self.cancel(code), f"were not sent: .*{self.address}")
+                self.assertEqual(rows(self.name), 0)
+
+    def test_the_clean_up_can_use_a_driver_that_writes_in_reply_to_the_server(self):
+        code = """import postgres from "postgres";
+            const sql = postgres(process.env.DATABASE_URL);
+            await sql`select 1`;
+            try { await signal("go") } finally { await sql`insert into notes values (${input})` }"""
+        self.assertNotIn("not sent", self.cancel(code))
+        self.assertEqual(rows(self.name), 1)
+
+    def test_only_the_clean_up_sends_web_socket_messages(self):
+        code = """let socket;
+            try { await signal("go") } catch {} finally {
+              socket = new WebSocket(input);
+              socket.onopen = () => socket.send("undo");
+              await once(socket, "message");
+            }
+            socket.send("pay");
+            await new Promise((done) => { socket.onclose = done; socket.onmessage = () => socket.close() });"""
+        self.assertIn("were not sent: WebSocket", self.cancel(code, input=f"ws://{self.node.web_sockets['default'].address}"))
+
     def test_a_cancellation_interrupts_a_query_and_warns(self):
         code = 'const db = newPool(input); try { await db.query("select pg_sleep(3600)") } finally { await insert(db, input) }'
         task = self.client.task(code, input=self.name)

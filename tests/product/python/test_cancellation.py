@@ -3,10 +3,11 @@
 import json
 import subprocess
 import tempfile
+import threading
 from pathlib import Path
-from textwrap import dedent, indent
+from textwrap import indent
 
-from tests.harness.testbed import ROOT, Node
+from tests.harness.testbed import ROOT, TIMEOUT_SECS, Node
 
 from . import fixtures
 from .fixtures import PythonNode, PythonTest, services_config
@@ -71,7 +72,7 @@ NATIVE_WAITS = [
     "async for _ in asyncio.as_completed([approve('a')]): pass",
     "await asyncio.wait_for(asyncio.Queue().get(), 3600)",
     "first = asyncio.create_task(approve('a'))\nasyncio.create_task(pay_after(asyncio.wait([first])))\nawait asyncio.Queue().get()",
-    "try:\n    await group('a')\nexcept asyncio.CancelledError:\n    await post('caught')\n    raise",
+    "try:\n    await group('a')\nexcept asyncio.CancelledError:\n    await asyncio.sleep(0.01)\n    raise",
     "task = asyncio.create_task(approve('a'))\ntry:\n    await signal('go')\nfinally:\n    task.cancel()\n    await asyncio.wait([task])",
     "async with asyncio.timeout(3600):\n    await asyncio.gather(group('a'), group('b'), return_exceptions=True)",
     "await asyncio.sleep(0, asyncio.get_running_loop().call_later(3600, print))\nawait asyncio.Event().wait()",
@@ -93,6 +94,44 @@ OTHER_WAITS = [
     ("asyncio.get_event_loop().run_until_complete(asyncio.gather(group('a'), return_exceptions=True))", ["a-1", "a-2"]),
     ("import subprocess, sys\nsubprocess.run([sys.executable, '-c', 'import time; time.sleep(3600)'])", []),
 ]  # fmt: skip
+RESOURCES = """
+import contextlib
+
+def send(name):
+    urllib.request.urlopen(f"{input}/{name}", b"x").close()
+
+class Held:
+    def __enter__(self):
+        pass
+
+    def __exit__(self, *error):
+        send("undo")
+        return True
+
+@contextlib.asynccontextmanager
+async def held():
+    try:
+        yield
+    except BaseException:
+        await post("undo")
+
+async def pay_later():
+    try:
+        await signal("b")
+    except BaseException:
+        await post("pay")
+"""
+# Each sends "undo" from its clean-up, and is followed by a payment.
+CAUGHT = [
+    "try:\n    signal('a')\nexcept:\n    pass\nfinally:\n    send('undo')",
+    "try:\n    await signal('a')\nexcept BaseException:\n    send('pay')\nfinally:\n    await asyncio.gather(post('undo'))",
+    "try:\n    signal('a')\nexcept:\n    pass\nfinally:\n    asyncio.run(post('undo'))",
+    "with Held():\n    time.sleep(3600)",
+    "with Held():\n    with contextlib.suppress(BaseException):\n        signal('a')\n    with contextlib.suppress(OSError):\n        send('pay')",
+    "async with held():\n    await signal('a')",
+    "other = asyncio.create_task(pay_later())\ntry:\n    await signal('a')\nexcept:\n    pass\n"
+    "finally:\n    other.cancel()\n    send('undo')\n    await asyncio.wait([other])",
+]
 
 
 def main_of(wait):
@@ -118,8 +157,58 @@ class Cancellation(PythonTest):
         report, sent = self.cancel(*self.start(self.alice, code))
         self.assertEqual(sent, sorted(expected), report)
         self.assertEqual(report["error"]["name"], "CancelledError", report)
-        causes = [warning.partition(",")[0] for warning in report.get("warnings", [])]
-        self.assertEqual(causes, ["after the cancellation"] if sent else [], report)
+        self.assertEqual(report.get("warnings", []), [], report)
+
+    def assert_refuses_payment(self, code):
+        report, sent = self.cancel(*self.start(self.alice, f"{DEFINITIONS}{RESOURCES}{code}\nsend('pay')"))
+        self.assertEqual(sent, ["undo"], report)
+        self.assertRegex(str(report["warnings"]), "were not sent: POST [^ ]*/pay")
+
+    def test_a_bare_except_does_not_pay(self):
+        self.assert_refuses_payment(CAUGHT[0])
+
+    def test_only_the_clean_up_sends_requests(self):
+        for code in CAUGHT[1:]:
+            with self.subTest(code):
+                self.assert_refuses_payment(code)
+
+    def test_only_the_clean_up_has_other_side_effects(self):
+        effects = {
+            "WRITE /mnt/data": "pathlib.Path(f'/mnt/data/{name}').write_text('x')",
+            "command": "subprocess.run(['touch', f'/mnt/data/{name}'], check=True)",
+        }
+        for named, effect in effects.items():
+            with self.subTest(named):
+                pay, undo = fixtures.unique(), fixtures.unique()
+                code = f"import pathlib, subprocess\ndef act(name):\n    {effect}\n"
+                code += f"try:\n    signal('a')\nexcept:\n    act({pay!r})\nfinally:\n    act({undo!r})"
+                report, _ = self.cancel(*self.start(self.alice, "import asyncio\n" + code))
+                self.assertEqual([(self.node.mount / name).exists() for name in (pay, undo)], [False, True], report)
+                self.assertIn(f"were not sent: {named}", str(report["warnings"]))
+
+    def test_a_response_that_leads_into_finally_is_followed_by_the_clean_up(self):
+        programs = {
+            "javascript": 'const post = (name) => fetch(`${input}/${name}`, { method: "POST" });'
+            'try { await post("held") } finally { await post("first"); await post("undo") } await post("pay")',
+            "python": f"{POST}{RESOURCES}try:\n    send('held')\nfinally:\n    send('first')\n    send('undo')\nsend('pay')",
+        }
+        for language, code in programs.items():
+            with self.subTest(language):
+                path, has_arrived, is_released = f"/{fixtures.unique()}", threading.Event(), threading.Event()
+
+                def hold(_request, has_arrived=has_arrived, is_released=is_released):
+                    has_arrived.set()
+                    is_released.wait(TIMEOUT_SECS)
+                    return 200, {}, b""
+
+                self.web.routes[f"{path}/held"] = hold
+                task = self.alice.task(code, language=language, input=self.web.url + path)
+                self.assertTrue(has_arrived.wait(TIMEOUT_SECS))
+                self.alice.call(f"{task.path}/cancel", {})
+                is_released.set()
+                self.assertEqual(task.end()["status"], "cancelled")
+                sent = [request["path"].rpartition("/")[2] for request in self.web.requests_to(path)]
+                self.assertEqual(sent, ["held", "first", "undo"], task.end())
 
     def test_requests_equal_those_of_cpython(self):
         for wait in NATIVE_WAITS:
@@ -151,25 +240,18 @@ class Cancellation(PythonTest):
         task.waiting("approvals")
         self.assertEqual(self.cancel(task, path)[1], ["undo"])
 
-    def test_heaps_of_an_older_release_do_not_pay(self):
+    def test_heaps_of_an_older_release_have_no_side_effects(self):
         directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
         node = PythonNode(config=services_config(directory), is_prepared=False, directory=directory)
-        subprocess.run([ROOT.parent / "shared/formats/released.py", "6", "mcp-v8", directory / "released"], check=True)
-        approval = dedent("""
-            async with asyncio.TaskGroup() as tasks:
-                tasks.create_task(signal("finance"))
-            await post("pay")
-        """)
+        subprocess.run([ROOT.parent / "shared/formats/released.py", "7", "mcp-v8", directory / "released"], check=True)
         with Node(directory / "released", "--python", "--config=config.toml", directory=directory, port=node.port) as old_node:
-            absorbing = self.start(node.client, "import asyncio\n" + approval)
-            cleaning = self.start(node.client, "import asyncio\ntry:\n    signal('go')\nfinally:\n    await post('undo')")
+            waiting = self.start(node.client, main_of("await group('a')") + "await main()")
             node.client.result("1", language="javascript", session="old-engine")
             self.assertEqual(old_node.stop(), 0)
         with node:
-            report, sent = self.cancel(*absorbing)
-            self.assertEqual(sent, [])
-            self.assertIn("were not sent: POST", str(report["warnings"]))
-            self.assertEqual(self.cancel(*cleaning)[1], ["undo"])
             # This session loads the current glue into the older engine.
-            task = self.start(node.client, main_of("await group('a')") + "await main()", session="old-engine")
-            self.assertEqual(self.cancel(*task)[1], ["a-1", "a-2", "undo"])
+            started = self.start(node.client, main_of("await group('a')") + "await main()", session="old-engine")
+            for task in waiting, started:
+                report, sent = self.cancel(*task)
+                self.assertEqual(sent, [])
+                self.assertRegex(str(report["warnings"]), "were not sent: POST .*/undo")

@@ -71,7 +71,9 @@ impl<'s> Evaluator<'_, 's, '_> {
     /// Whether an error must not end the run yet. A cancellation rejects all waits at once, so the first function that
     /// fails would cut off the `finally` blocks of the others. Python waits for its tasks by itself.
     pub(super) fn awaits_other_cleanup(&self) -> bool {
-        (self.cleanup.is_cancelled || self.cleanup.is_cancel_postponed) && !self.is_disposing() && !self.state.is_python_run.get()
+        (self.cleanup.is_cancelled || self.cleanup.is_cancel_postponed)
+            && !self.is_disposing()
+            && !self.state.is_python_run.get()
     }
 
     /// Records an uncaught error without interrupting the clean-up. As in any run, only the first one counts.

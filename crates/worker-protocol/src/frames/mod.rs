@@ -20,7 +20,10 @@ pub use start::*;
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ToWorker {
     /// The frame, or `None` if this build does not know its type.
-    #[prost(oneof = "to_worker::Frame", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(
+        oneof = "to_worker::Frame",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12"
+    )]
     pub frame: Option<to_worker::Frame>,
 }
 

@@ -21,8 +21,8 @@ pub fn call(operation: Operation, request: &Value) -> Frame {
         request: request.to_string(),
         body: (!is_streamed).then(|| format!("key={}", placeholder("TOKEN")).into_bytes()),
         sends_pieces: is_streamed,
-..Call::default()
-})
+        ..Call::default()
+    })
 }
 
 /// A blocking call with a short body.
@@ -31,8 +31,8 @@ pub fn blocking_call(topic: Topic, request: &Value) -> Frame {
         topic: topic.into(),
         request: request.to_string(),
         body: b"body".to_vec(),
-..BlockingCall::default()
-})
+        ..BlockingCall::default()
+    })
 }
 
 fn schema() -> Value {
@@ -181,8 +181,8 @@ pub(super) fn all() -> Vec<Vec<u8>> {
             bytes: b"body".to_vec(),
             is_text: true,
             end: Some("{}".to_owned()),
-..BodyChunk::default()
-}),
+            ..BodyChunk::default()
+        }),
         Frame::Want(ChunkRequest { id: 1 }),
     ]);
     for url in ["wss://chat.open.example/a", "wss://bank.example:8443/pay"] {

@@ -1,10 +1,11 @@
-//! A cancellation stops the code after a wait, and lets all clean-up code finish.
+//! A cancellation lets all clean-up code finish, and no other code have side effects.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::ProgramFixture;
 use crate::access::released::binary;
 use crate::cluster::fleet::Fleet;
+use crate::support::wait_until;
 
 /// Starts code that can call `post(name)`. The bank counts that request as `{case}-{name}`.
 async fn start_waiting(fixture: &ProgramFixture, case: &str, code: &str) -> String {
@@ -39,14 +40,14 @@ async fn combinators_pass_a_cancellation_on() {
     for (case, wait) in waits.into_iter().enumerate() {
         let code = format!(
             "try {{ await {wait}; await post('pay') }}
-            catch (error) {{ await Promise.allSettled([post(error.name)]); await post('undo'); throw error }}"
+            catch (error) {{ try {{ throw error }} finally {{ await Promise.allSettled([post(error.name)]); await post('undo') }} }}"
         );
         let id = start_waiting(&fixture, &case.to_string(), &code).await;
         let report = cancel(&fixture, &id).await;
         let counts = ["pay", "AbortError", "undo"]
             .map(|name| fixture.bank.times_performed(&format!("{case}-{name}")));
         assert_eq!(counts, [0, 1, 1], "{wait}: {report}");
-        assert!(!report.to_string().contains("caught"), "{wait}: {report}");
+        assert!(!report.to_string().contains("not sent"), "{wait}: {report}");
     }
 }
 
@@ -69,52 +70,166 @@ async fn the_first_rejection_does_not_cut_off_other_cleanup() {
     }
 }
 
+/// Cancels each program while it waits, and expects that it sends `undo` this often and `pay` never. Returns the reports.
+async fn assert_only_cleanup_is_sent(
+    fixture: &ProgramFixture,
+    programs: &[&str],
+    undo_count: u32,
+) -> Vec<Value> {
+    let mut reports = Vec::new();
+    for (case, code) in programs.iter().enumerate() {
+        let id = start_waiting(fixture, &case.to_string(), code).await;
+        let report = cancel(fixture, &id).await;
+        let counts =
+            ["pay", "undo"].map(|name| fixture.bank.times_performed(&format!("{case}-{name}")));
+        assert_eq!(counts, [0, undo_count], "{code}: {report}");
+        reports.push(report);
+    }
+    reports
+}
+
 #[tokio::test]
-async fn calls_after_a_caught_cancellation_are_reported() {
+async fn a_caught_cancellation_has_no_side_effects() {
     let fixture = ProgramFixture::single_node().await;
-    let code = "await sleep('1d').catch(() => {}); await post('after')";
-    let id = start_waiting(&fixture, "caught", code).await;
-    let warnings = cancel(&fixture, &id).await["warnings"].to_string();
-    assert!(
-        warnings.contains("caught its cancellation") && warnings.contains("POST"),
-        "{warnings}"
-    );
-    for (case, code) in [
-        "await new Promise(done => signal('a').finally(done)); await post('after')",
-        "const b = signal('b'); await signal('a').catch(() => {}); await post('after'); await b",
-        "await signal('a').catch(() => {}); await post('after'); throw new Error('later')",
-        "await Promise.all([signal('a').catch(() => post('after')), signal('b')])",
-    ]
-    .into_iter()
-    .enumerate()
-    {
-        let id = start_waiting(&fixture, &case.to_string(), code).await;
-        let warnings = cancel(&fixture, &id).await["warnings"].to_string();
-        assert!(
-            warnings.contains("after the cancellation") && warnings.contains("POST"),
-            "{code}: {warnings}"
+    let programs = [
+        "try { await signal('veto', { timeout: '1d' }) } catch { await post('pay') }",
+        "try { await signal('a') } catch (error: unknown) { console.error(error) } await post('pay')",
+        "await sleep('1d').catch(() => post('pay'))",
+        "await new Promise((done) => signal('a').finally(done).catch(() => {})); await post('pay')",
+        "const wait = async () => { try { await signal('a') } finally { return } }; await wait(); await post('pay')",
+        "try { await signal('a') } catch {} finally { await sleep(1); await null } await post('pay')",
+        "try { await signal('a') } catch {} finally { await null } await (async () => { await sleep(1); await post('pay') })()",
+        "try { await signal('a') } catch {} await new Promise((done) => setTimeout(() => done(post('pay'))))",
+        "let later; try { await signal('a') } catch {} finally { later = () => post('pay') } await later()",
+        "const other = signal('b').catch(() => sleep(5)).then(() => post('pay'));
+        try { await signal('a') } finally { await other }",
+        "let go; const other = (async () => { await new Promise((done) => go = done); await post('pay') })();
+        try { await signal('a') } finally { go(); await other }",
+        "try { await using it = { async [Symbol.asyncDispose]() { await sleep(1) } }; await signal('a') } catch {} await post('pay')",
+        "try { await signal('a') } catch { await ({ [Symbol.asyncDispose]: () => post('pay') })[Symbol.asyncDispose]() }",
+        "const storage = new (require('async_hooks').AsyncLocalStorage)();
+        try { await signal('a') } catch {} finally { await storage.run(1, sleep, 1) } await post('pay')",
+    ];
+    let reports = assert_only_cleanup_is_sent(&fixture, &programs, 0).await;
+    for (case, report) in reports.iter().enumerate() {
+        let named = format!(
+            "were not sent: POST {}/plain/{case}-pay",
+            fixture.bank.url()
         );
+        assert!(report["warnings"].to_string().contains(&named), "{report}");
     }
 }
 
 #[tokio::test]
-async fn an_older_heap_cannot_pay_after_its_cancellation() {
-    let Some(released) = binary(6) else { return };
+async fn cleanup_and_what_it_calls_have_side_effects() {
+    let fixture = ProgramFixture::single_node().await;
+    let in_finally = [
+        "'é😀'; await post('first'); await sleep(150); await post('undo')",
+        "const undo = async (name: string) => { await post('first'); await sleep(1); await post(name) }; await undo('undo')",
+        "await Promise.all([post('first').then(() => post('undo'))])",
+        "setTimeout(() => setImmediate(() => process.nextTick(() => queueMicrotask(() => post('undo'))))); await sleep(50)",
+        "await { then: (done) => post('undo').then(done) }",
+        "try { await signal('b', { timeout: 1 }) } catch { await post('undo') }",
+        "await new Promise((done) => require('http').request(new URL('/plain/6-undo', input), { method: 'POST' }, done).end())",
+    ]
+    .map(|cleanup| {
+        format!("try {{ await signal('a') }} catch {{}} finally {{ {cleanup} }} await post('pay')")
+    });
+    let others = [
+        "await signal('a').finally(async () => { await sleep(1); await post('undo') }).catch(() => post('pay'))",
+        "const release = async () => { await sleep(1); await post('undo') };
+        try { await using a = { [Symbol.asyncDispose]: release }, b = { [Symbol.asyncDispose]: () => sleep(1) }; await signal('a') }
+        catch { await post('pay') }",
+        "let sent; try { using a = { [Symbol.dispose]: () => sent = post('undo') }; await signal('a') } catch {} await sent; await post('pay')",
+        "try { await using stack = new AsyncDisposableStack(); stack.defer(() => post('undo')); stack.defer(() => sleep(1)); await signal('a') }
+        catch { await post('pay') }",
+        "await using a = { [Symbol.asyncDispose]: () => post('undo') }; await signal('a').catch(() => post('pay'))",
+        "async function* held() { try { yield } finally { await post('undo') } }
+        try { for await (const _ of held()) await signal('a') } catch { await post('pay') }",
+        "require('fs').writeFileSync('a.mjs', 'export const hold = async (undo) => { try { await signal(`a`) } finally { await undo() } }');
+        await (await import('./a.mjs')).hold(() => post('undo')).catch(() => post('pay'))",
+        "require('fs').writeFileSync('a.cjs', 'exports.hold = async (undo) => { try { await signal(`a`) } finally { await undo() } }');
+        await require('./a.cjs').hold(() => post('undo')).catch(() => post('pay'))",
+    ];
+    let programs: Vec<&str> = in_finally
+        .iter()
+        .map(String::as_str)
+        .chain(others)
+        .collect();
+    assert_only_cleanup_is_sent(&fixture, &programs, 1).await;
+}
+
+#[tokio::test]
+async fn cleanup_of_an_earlier_run_survives_a_crash() {
+    let mut fixture = ProgramFixture::single_node().await;
+    let helpers = "const post = (name) => fetch(`${input}/plain/${name}`, { method: 'POST' });
+        const undo = async () => { await signal('undo'); await post('undo') };
+        const hold = async () => { try { await signal('go') } finally { await undo() } }; 1";
+    fixture.exec("s", helpers).await;
+    let code = "try { await hold() } catch { await post('pay') }";
+    let id = fixture.create(json!({"code": code, "session": "s"})).await;
+    fixture.wait_until_parked(&id).await;
+    fixture.command(&["task", "cancel", &id]).await;
+    fixture.wait_for_signal_request(&id, "undo").await;
+    fixture.crash().await;
+    fixture.signal(&id, "undo", json!(0)).await;
+    let task = fixture.wait_until_finished(&id).await;
+    let counts = ["pay", "undo"].map(|name| fixture.bank.times_performed(name));
+    assert_eq!(counts, [0, 1], "{task}");
+}
+
+#[tokio::test]
+async fn only_cleanup_writes_to_a_mount() {
+    let mount = tempfile::tempdir().expect("a directory");
+    let mut fleet = Fleet::new();
+    fleet.add(
+        "n1",
+        &[&format!("--mount=data={}:rw", mount.path().display())],
+    );
+    let fixture = ProgramFixture::start(fleet).await;
+    // The second program learns of its cancellation only from its writes.
+    let waits = [
+        "await signal('go')",
+        "await sleep(1); for (;;) fs.writeFileSync('/mnt/data/busy', '')",
+    ];
+    for (case, wait) in waits.into_iter().enumerate() {
+        let code = format!(
+            "const fs = require('fs');
+            try {{ {wait} }} catch {{ fs.writeFileSync('/mnt/data/{case}-pay', '') }}
+            finally {{ fs.writeFileSync('/mnt/data/{case}-undo', '') }}"
+        );
+        let id = fixture.start_task(&code).await;
+        if case == 0 {
+            fixture.wait_until_parked(&id).await;
+        } else {
+            wait_until("a write", async || mount.path().join("busy").exists()).await;
+        }
+        let report = cancel(&fixture, &id).await;
+        let exist =
+            ["pay", "undo"].map(|name| mount.path().join(format!("{case}-{name}")).exists());
+        assert_eq!(exist, [false, true], "{report}");
+        let warnings = report["warnings"].to_string();
+        assert!(warnings.contains("not sent: WRITE /mnt/data"), "{report}");
+    }
+}
+
+#[tokio::test]
+async fn an_older_heap_has_no_side_effects_after_its_cancellation() {
+    let Some(released) = binary(7) else { return };
     let mut fleet = Fleet::new();
     fleet.add("n1", &[]);
     let current = std::mem::replace(&mut fleet.members[0].program, released);
     let mut fixture = ProgramFixture::start(fleet).await;
-    let absorbs = "await Promise.allSettled([signal('finance')]); await post('pay')";
-    let absorbing = start_waiting(&fixture, "absorbs", absorbs).await;
-    let cleans = "try { await signal('finance') } finally { await post('undo') }";
-    let cleaning = start_waiting(&fixture, "cleans", cleans).await;
+    let code =
+        "try { await signal('veto') } catch { await post('pay') } finally { await post('undo') }";
+    let id = start_waiting(&fixture, "old", code).await;
     fixture.fleet.stop(0).await;
     fixture.fleet.members[0].program = current;
     fixture.fleet.start(0).await;
 
-    let warnings = cancel(&fixture, &absorbing).await["warnings"].to_string();
-    assert!(warnings.contains("were not sent: POST"), "{warnings}");
-    assert_eq!(fixture.bank.times_performed("absorbs-pay"), 0);
-    cancel(&fixture, &cleaning).await;
-    assert_eq!(fixture.bank.times_performed("cleans-undo"), 1);
+    let warnings = cancel(&fixture, &id).await["warnings"].to_string();
+    for part in ["were not sent: POST", "old-pay", "old-undo", "0.7.0"] {
+        assert!(warnings.contains(part), "{warnings}");
+    }
+    assert!(fixture.bank.performed_operations().is_empty());
 }

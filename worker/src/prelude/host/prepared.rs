@@ -130,8 +130,8 @@ pub fn fetch_prepared(
         topic: Topic::Prepared.into(),
         request: arguments.get(0).to_rust_string_lossy(scope),
         body: Vec::new(),
-..BlockingCall::default()
-});
+        ..BlockingCall::default()
+    });
     let mut bytes = vec![0; told.bytes_following as usize];
     blocking_calls::read_payload(&mut bytes);
     let bundle = Bundle::decode(Bytes::from(bytes)).ok();
@@ -210,6 +210,6 @@ pub fn end_preparing(
         topic: Topic::Preparing.into(),
         request: String::new(),
         body: bundle.encode_to_vec(),
-..BlockingCall::default()
-});
+        ..BlockingCall::default()
+    });
 }

@@ -239,8 +239,8 @@ impl ScriptCall {
             bytes: bytes.to_vec(),
             is_text,
             end: end.map(|end| end.to_string()),
-..BodyChunk::default()
-};
+            ..BodyChunk::default()
+        };
         self.pieces.as_ref().unwrap().send(piece).await.unwrap();
     }
 

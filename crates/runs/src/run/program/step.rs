@@ -219,8 +219,8 @@ impl OpenCall {
             request,
             body: self.body.as_ref().map(|body| body.0.to_vec()),
             sends_pieces: false,
-..Call::default()
-}
+            ..Call::default()
+        }
     }
 
     pub fn bytes(&self) -> usize {
@@ -239,8 +239,8 @@ pub(super) fn complete_answer(id: u32, reply: &Value, bytes: Vec<u8>) -> Answer 
             bytes,
             end,
             is_text: false,
-..BodyChunk::default()
-}),
+            ..BodyChunk::default()
+        }),
     }
 }
 

@@ -55,7 +55,9 @@ impl PendingCallTable {
     pub(super) fn refuse_message(&mut self, message: &BodyChunk) -> bool {
         let entry = self.open.get(&message.id).filter(|_| self.is_cancelling());
         let what = entry.and_then(|entry| match Operation::try_from(entry.call.operation) {
-            Ok(Operation::Tcp) if !message.is_text => self.connections.effect_of_write(&entry.call.request, &message.bytes),
+            Ok(Operation::Tcp) if !message.is_text => self
+                .connections
+                .effect_of_write(&entry.call.request, &message.bytes),
             Ok(Operation::WebSocket) if message.end.is_none() => Some(entry.call.what.clone()),
             _ => None,
         });

@@ -54,10 +54,10 @@ declare namespace Net {
     readonly expectsFrame: boolean;
     readonly hasOutput: boolean;
     readonly isNew: boolean;
+    readonly isUnanswered: boolean;
     hasBacklog: boolean;
     isAwaited: boolean;
     isReferenced: boolean;
-    isUnanswered: boolean;
     isUsed: boolean;
     lastTrafficMs: number | undefined;
     continueWith(resumption: Resumption, remainder: Uint8Array): void;
@@ -65,7 +65,7 @@ declare namespace Net {
     ensureCall(): void;
     fail(error: Error): void;
     leave(): object;
-    reconcile(accepted: number | null): void;
+    reconcile(accepted: number | null, isUnanswered: boolean): void;
     startTls(options: TlsOptions, onSecured: (session: TlsSession) => void): void;
   }
 

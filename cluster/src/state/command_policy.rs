@@ -94,6 +94,7 @@ impl CommandPolicy {
             Kind::TaskCallsOut(command)       => (Wait,   Refuse, Egress.level().max(used(!command.connection.is_empty(), ConnectionWrites))),
             Kind::TaskStep(step)              => (Wait,   Refuse, step_level(step)),
             Kind::TellTask(_)                 => (Wait,   Refuse, Programs.level()),
+            Kind::WakeTask(_)                 => (NoWait, Refuse, ConnectionWakes.level()),
             Kind::DecideApproval(decide)      => (Wait,   Refuse, approval_level(decide)),
             Kind::ClaimClientCalls(_)         => (Wait,   Refuse, ClientTools.level()),
             Kind::AnswerClientCall(_)         => (Wait,   Refuse, ClientTools.level()),

@@ -125,6 +125,8 @@ pub enum Feature {
     HeapAllowlists,
     /// Each person in Open WebUI is an owner, whose usage and erasure are part of those of the key's owner.
     ChatOwners,
+    /// Input on a TCP connection wakes the program that waits with it, on the same node.
+    ConnectionWakes,
 }
 
 impl Feature {
@@ -177,7 +179,7 @@ impl Feature {
             | Self::ConsoleStreams
             | Self::FileMoves
             | Self::MovePolicies => 13,
-            Self::RestoredTasks | Self::HeapAllowlists | Self::ChatOwners => 14,
+            Self::RestoredTasks | Self::HeapAllowlists | Self::ChatOwners | Self::ConnectionWakes => 14,
         }
     }
 }

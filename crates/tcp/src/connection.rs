@@ -15,9 +15,10 @@ use egress::policy::{Destination, Policy};
 use egress::{Failure, TaskLease};
 use tokio::sync::{Notify, mpsc, oneshot};
 
+use crate::answers::{Replies, Requests};
 use crate::link::{Action, Command, Event, Link};
 use crate::locked;
-use crate::messages::{ends_conversation, expects_answer};
+use crate::messages::{ends_conversation, expects_answer, is_heartbeat};
 
 /// An open connection. Dropping it closes the socket.
 pub(crate) struct Connection {
@@ -33,17 +34,57 @@ struct State {
     events: mpsc::Receiver<Event>,
     /// Events that precede those in `events`.
     undelivered: VecDeque<Event>,
-    /// The last event that was sent to the worker, and `unanswered_since` before it.
-    last_delivered: Option<(Event, Option<Instant>)>,
+    /// The last event that was sent to the worker, and `input` before it.
+    last_delivered: Option<(Event, InputSeen)>,
     delivered: u64,
     accepted: u64,
     /// Changes when a run leaves, which stops that run's relay.
     attachment: u64,
-    /// The time of the last write, if nothing has arrived since.
-    unanswered_since: Option<Instant>,
+    requests: Requests,
+    input: InputSeen,
+    /// The time of the last write that expects an answer.
+    last_write: Instant,
+    last_traffic: Instant,
+    /// Whether the client's last message is a heartbeat, whose answers mean nothing to the code.
+    only_monitors: bool,
+    /// `delivered` when a task last resumed with input waiting. If that is unchanged, the code is not reading.
+    resumed_at: Option<u64>,
     /// Whether the client's last message tells the server to close the connection.
     has_said_farewell: bool,
     has_masked: bool,
+}
+
+/// What follows from the input that the worker has been sent.
+#[derive(Clone, Copy, Default)]
+struct InputSeen {
+    /// Whether nothing has arrived since the last write.
+    is_silent_since_write: bool,
+    replies: Replies,
+}
+
+impl InputSeen {
+    fn is_unanswered(&self, requests: &Requests) -> bool {
+        self.is_silent_since_write || self.replies.are_incomplete(requests)
+    }
+}
+
+impl State {
+    fn see(&mut self, event: &Event) {
+        if let Event::Data(bytes) = event {
+            self.input.replies.read(bytes, &self.requests);
+            self.last_traffic = Instant::now();
+        }
+        self.input.is_silent_since_write &= matches!(event, Event::End(_));
+    }
+
+    fn has_input(&self) -> bool {
+        !self.undelivered.is_empty() || !self.events.is_empty()
+    }
+
+    fn has_ended(&self) -> bool {
+        let is_end = |event: &Event| matches!(event, Event::End(_));
+        self.events.is_closed() || self.undelivered.iter().any(is_end)
+    }
 }
 
 /// A relay's right to use a connection, until its run leaves it.
@@ -75,7 +116,12 @@ impl Connection {
                 delivered: 0,
                 accepted: 0,
                 attachment: 0,
-                unanswered_since: None,
+                requests: Requests::default(),
+                input: InputSeen::default(),
+                last_write: Instant::now(),
+                last_traffic: Instant::now(),
+                only_monitors: false,
+                resumed_at: None,
                 has_said_farewell: false,
                 has_masked: false,
             }),
@@ -115,11 +161,9 @@ impl Connection {
                     event => break event,
                 }
             };
-            state.last_delivered = Some((event.clone(), state.unanswered_since));
+            state.last_delivered = Some((event.clone(), state.input));
             state.delivered += 1;
-            if !matches!(event, Event::End(_)) {
-                state.unanswered_since = None;
-            }
+            state.see(&event);
             Poll::Ready(event)
         })
         .await
@@ -138,8 +182,14 @@ impl Connection {
             // Without a permit the link has ended, which its last event says.
             if let Ok(permit) = permit {
                 state.has_said_farewell = ends_conversation(&action);
+                if let Action::Write(bytes) = &action {
+                    state.requests.read(bytes);
+                    state.only_monitors = is_heartbeat(bytes);
+                    state.last_traffic = Instant::now();
+                }
                 if expects_answer(&action) {
-                    state.unanswered_since = Some(Instant::now());
+                    state.input.is_silent_since_write = true;
+                    state.last_write = state.last_traffic;
                 }
                 permit.send(Command {
                     action,
@@ -170,27 +220,46 @@ impl Connection {
     pub fn leave(&self, received: u64) -> u64 {
         let mut state = locked(&self.state);
         state.attachment += 1;
-        if let Some((event, unanswered_since)) = state.last_delivered.take()
+        if let Some((event, before)) = state.last_delivered.take()
             && received < state.delivered
         {
             state.undelivered.push_front(event);
             state.delivered -= 1;
-            state.unanswered_since = state.unanswered_since.or(unanswered_since);
+            state.input.is_silent_since_write |= before.is_silent_since_write;
+            state.input.replies = before.replies;
         }
         state.accepted
     }
 
     /// Whether input is waiting for a run.
     pub fn has_input(&self) -> bool {
+        locked(&self.state).has_input()
+    }
+
+    /// Whether input is waiting that a parked task would act on.
+    pub fn has_news(&self) -> bool {
         let state = locked(&self.state);
-        !state.undelivered.is_empty() || !state.events.is_empty()
+        state.has_input() && !state.only_monitors && state.resumed_at != Some(state.delivered)
+    }
+
+    /// Records that a task resumes, so that input which it leaves unread does not wake it again.
+    pub fn note_resumption(&self) {
+        let mut state = locked(&self.state);
+        state.resumed_at = state.has_input().then_some(state.delivered);
+    }
+
+    /// Whether the connection has ended, and its remaining input cannot be taken for the outcome of the last write.
+    pub fn is_broken(&self) -> bool {
+        let state = locked(&self.state);
+        // The last event is the end.
+        let has_data = state.undelivered.len() + state.events.len() > 1;
+        state.has_ended() && !(has_data && state.input.replies.is_opaque(&state.requests))
     }
 
     /// Takes all remaining input, if the connection has already ended.
     pub fn take_remainder(&self) -> Option<Remainder> {
         let mut state = locked(&self.state);
-        let is_end = |event: &Event| matches!(event, Event::End(_));
-        if !state.events.is_closed() && !state.undelivered.iter().any(is_end) {
+        if !state.has_ended() {
             return None;
         }
         let mut remainder = Remainder {
@@ -202,11 +271,11 @@ impl Connection {
             .pop_front()
             .or_else(|| state.events.try_recv().ok())
         {
+            if matches!(event, Event::Data(_)) {
+                state.see(&event);
+            }
             match event {
-                Event::Data(bytes) => {
-                    remainder.data.push(bytes);
-                    state.unanswered_since = None;
-                }
+                Event::Data(bytes) => remainder.data.push(bytes),
                 Event::End(failure) => remainder.failure = failure,
                 Event::Secured(_) | Event::Masked => {}
             }
@@ -214,10 +283,29 @@ impl Connection {
         Some(remainder)
     }
 
-    /// For how long the last write has had no answer.
+    /// The time since the last write, if the server is known to owe an answer.
     pub fn unanswered_for(&self) -> Option<Duration> {
-        let since = locked(&self.state).unanswered_since;
-        since.map(|since| since.elapsed())
+        let state = locked(&self.state);
+        let is_unanswered = state.input.is_unanswered(&state.requests);
+        is_unanswered.then(|| state.last_write.elapsed())
+    }
+
+    /// Whether the server owes an answer to a worker that has `received` this many events.
+    pub fn is_unanswered_after(&self, received: u64) -> bool {
+        let state = locked(&self.state);
+        match &state.last_delivered {
+            Some((_, before)) if received < state.delivered => {
+                before.is_unanswered(&state.requests)
+            }
+            _ => state.input.is_unanswered(&state.requests),
+        }
+    }
+
+    /// The time of the last traffic, if the end of an answer cannot be seen in the connection's protocol.
+    pub fn opaque_traffic(&self) -> Option<Instant> {
+        let state = locked(&self.state);
+        let is_opaque = state.input.replies.is_opaque(&state.requests) && !state.only_monitors;
+        is_opaque.then_some(state.last_traffic)
     }
 
     /// Whether the client expects the connection to go on. After a single request, a server may close it as its answer.

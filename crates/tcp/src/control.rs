@@ -35,6 +35,8 @@ enum Request {
         is_end: bool,
         connections: Vec<Left>,
     },
+    /// Whether the server still owes an answer after the events that the worker has `received`.
+    Unanswered { id: u32, received: u64 },
     /// With `is_interrupted`, the worker has ended the connection, and the code has not chosen to.
     Close { id: u32, is_interrupted: bool },
 }
@@ -87,6 +89,9 @@ impl ConnectionTable {
                 is_end,
                 connections,
             }) if connections.len() <= LISTED_MAX => self.leave(is_end, &connections).await,
+            Ok(Request::Unanswered { id, received }) => {
+                json!({"is_unanswered": self.state().is_unanswered(id, received)})
+            }
             Ok(Request::Close { id, is_interrupted }) => {
                 self.state().close(id, is_interrupted);
                 json!({})
@@ -205,15 +210,24 @@ impl ConnectionTable {
                 Some(entry.connection.leave(left.received))
             })
             .collect();
+        let unanswered: Vec<_> = listed
+            .iter()
+            .map(|left| state.is_unanswered(left.id, left.received))
+            .collect();
         let mut random = [0; 16];
         state.token = getrandom::fill(&mut random)
             .ok()
             .map(|()| hex::encode(&random));
-        json!({"token": state.token, "accepted": accepted})
+        json!({"token": state.token, "accepted": accepted, "unanswered": unanswered})
     }
 }
 
 impl TableState {
+    fn is_unanswered(&self, id: u32, received: u64) -> bool {
+        let entry = self.entries.get(&id);
+        entry.is_some_and(|entry| entry.connection.is_unanswered_after(received))
+    }
+
     fn close(&mut self, id: u32, is_interrupted: bool) {
         let Some(entry) = self.entries.remove(&id).filter(Entry::has_write_in_doubt) else {
             return;

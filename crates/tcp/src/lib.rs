@@ -5,6 +5,7 @@
 //! * `target`: finds the server that code means, checks the rules and connects.
 //! * `link`: the tokio task that owns a socket; `tls`: handshakes on it; `certificate`: their signatures.
 //! * `connection`: what the heap has seen of a link, and whether a write is unanswered.
+//! * `answers`: finds the end of an answer of PostgreSQL or Redis.
 //! * `messages`: the farewells and heartbeats of clients, which are no writes.
 //! * `table`: the connections of one execution; `control`: its blocking calls; `relay`: its host calls.
 //! * `ack_pacer`: spares the worker one wake-up for each query.
@@ -12,6 +13,7 @@
 //! * `warnings`: what callers are told about lost connections and unanswered writes.
 
 mod ack_pacer;
+mod answers;
 mod certificate;
 mod connection;
 mod control;

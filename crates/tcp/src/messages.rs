@@ -34,7 +34,7 @@ fn is_silent_farewell(bytes: &[u8]) -> bool {
 }
 
 /// A MongoDB driver always has one `hello` outstanding, which the server answers only after seconds.
-fn is_heartbeat(bytes: &[u8]) -> bool {
+pub(crate) fn is_heartbeat(bytes: &[u8]) -> bool {
     bytes.len() <= HEARTBEAT_BYTES_MAX
         && bytes.get(12..20) == Some(STREAMING_REQUEST)
         && memchr::memmem::find(bytes, b"maxAwaitTimeMS\0").is_some()

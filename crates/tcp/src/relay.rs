@@ -315,7 +315,7 @@ impl Relay<'_> {
                 let warning = warnings::broken_after_write(&self.to().to_string());
                 state.warnings.add(warning);
             } else if was_usable && entry.has_written && self.connection.is_in_conversation() {
-                // Any input counts as an answer, but it may have answered only the first of several commands.
+                // An opaque server's input may have been only a part of its answer.
                 state.warnings.add(warnings::broken_in_use(self.to()));
             }
             entry.has_written = false;

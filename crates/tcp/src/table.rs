@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::time::{Duration, Instant};
 
 use common::caller::Owner;
 use common::fair_semaphore::FairPermit;
@@ -51,12 +52,34 @@ impl Entry {
     pub fn has_write_in_doubt(&self) -> bool {
         self.has_written && self.connection.unanswered_for().is_some()
     }
+
+    /// When silence will count as the end of an opaque server's answer, if that is still to come. It takes half of the
+    /// `idle` limit, so that a parked task can record it before the connection closes.
+    fn settles_at(&self, idle: Duration) -> Option<Instant> {
+        let traffic = self.connection.opaque_traffic()?;
+        // Without kept connections, no silence is ever seen.
+        let is_pending = idle.is_zero() || traffic.elapsed() < idle / 2;
+        (self.has_written && is_pending).then(|| traffic + idle / 2)
+    }
 }
 
 /// The connections that a heap has left open. Dropping this closes them.
 pub struct KeptConnections {
     token: String,
-    connections: Vec<(u32, Arc<Connection>, FairPermit)>,
+    connections: Vec<(u32, Entry, FairPermit)>,
+    /// False if the node had no room for some.
+    is_complete: bool,
+    /// The latest [`Entry::settles_at`].
+    settles_at: Option<Instant>,
+}
+
+impl KeptConnections {
+    /// Whether a task that waits with these connections should resume: to read input, or to settle its writes.
+    pub fn wakes_task(&self) -> bool {
+        let mut entries = self.connections.iter();
+        self.settles_at.is_some_and(|time| time <= Instant::now())
+            || entries.any(|(_, entry, _)| entry.connection.has_news())
+    }
 }
 
 impl ConnectionTable {
@@ -95,18 +118,36 @@ impl ConnectionTable {
     }
 
     /// Offers kept connections to the heap, which gets them only if it is the one that left them.
-    pub fn adopt(&self, kept: KeptConnections) {
+    pub fn adopt(&self, mut kept: KeptConnections) {
+        for (_, entry, _) in &mut kept.connections {
+            entry.has_written = false;
+        }
+        self.insert(kept);
+    }
+
+    /// Like [`Self::adopt`], for the task that has written to them. Returns whether the code can still learn the outcome
+    /// of every write.
+    pub fn adopt_for_task(&self, kept: KeptConnections) -> bool {
+        let idle = self.egress.limits().tcp_idle;
+        let mut is_intact = kept.is_complete;
+        for (_, entry, _) in &kept.connections {
+            entry.connection.note_resumption();
+            let is_in_doubt = entry.has_write_in_doubt() || entry.settles_at(idle).is_some();
+            let wait = entry.connection.unanswered_for();
+            let is_overdue = wait.is_some_and(|wait| wait >= idle) && !entry.connection.has_input();
+            is_intact &= !(is_in_doubt && (is_overdue || entry.connection.is_broken()));
+        }
+        self.insert(kept);
+        is_intact
+    }
+
+    fn insert(&self, kept: KeptConnections) {
         let mut state = self.state();
         if state.is_closed {
             return;
         }
         state.token = Some(kept.token);
-        for (id, connection, _permit) in kept.connections {
-            let entry = Entry {
-                connection,
-                is_left: true,
-                has_written: false,
-            };
+        for (id, entry, _permit) in kept.connections {
             state.entries.entry(id).or_insert(entry);
         }
     }
@@ -115,17 +156,24 @@ impl ConnectionTable {
     pub fn take_kept(&self, owner: &Owner) -> Option<KeptConnections> {
         let mut state = self.state();
         let token = state.token.take()?;
-        if self.egress.limits().tcp_idle.is_zero() {
+        let idle = self.egress.limits().tcp_idle;
+        if idle.is_zero() {
             return None;
         }
-        let left = state.entries.extract_if(.., |_, entry| entry.is_left);
-        let connections: Vec<_> = left
-            .filter_map(|(id, entry)| {
-                let permit = self.egress.permit_idle_connection(owner)?;
-                Some((id, entry.connection, permit))
-            })
-            .collect();
-        (!connections.is_empty()).then_some(KeptConnections { token, connections })
+        let mut kept = KeptConnections {
+            token,
+            connections: Vec::new(),
+            is_complete: true,
+            settles_at: None,
+        };
+        for (id, entry) in state.entries.extract_if(.., |_, entry| entry.is_left) {
+            kept.settles_at = kept.settles_at.max(entry.settles_at(idle));
+            match self.egress.permit_idle_connection(owner) {
+                Some(permit) => kept.connections.push((id, entry, permit)),
+                None => kept.is_complete = false,
+            }
+        }
+        (!kept.connections.is_empty()).then_some(kept)
     }
 
     /// Closes all connections, and any that open later.
@@ -162,12 +210,14 @@ impl ConnectionTable {
         waits.any(|wait| wait < idle)
     }
 
-    /// The servers that have not answered a write of this execution that is unsafe to repeat.
-    pub fn in_doubt(&self) -> Vec<Destination> {
+    /// The servers that have not answered a write of this execution that is unsafe to repeat. With `doubts_opaque`,
+    /// also those whose input may have been only a part of the answer.
+    pub fn in_doubt(&self, doubts_opaque: bool) -> Vec<Destination> {
+        let idle = self.egress.limits().tcp_idle;
         let state = self.state();
         let entries = state.entries.values();
         entries
-            .filter(|entry| entry.has_write_in_doubt())
+            .filter(|entry| entry.has_write_in_doubt() || (doubts_opaque && entry.settles_at(idle).is_some()))
             .map(|entry| entry.connection.destination.clone())
             .collect()
     }

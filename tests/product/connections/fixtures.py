@@ -20,6 +20,11 @@ IN_DOUBT = "may have taken effect"
 UNANSWERED = "may or may not take effect"
 # The keys of a rule, by the name under which tests select it.
 RULES = {"default": "", "ask": 'unknown = "ask"', "again": 'unknown = "again"', "reject": 'unknown = "reject"', "safe": "safe = true"}
+# Valkey's inline commands stand for a protocol that the node does not follow. PONG is the input that is not the answer.
+OPAQUE = """
+    const { port, hostname } = new URL(process.env.REDIS_URL), opaque = await connect(Number(port), hostname);
+    await exchange(opaque, `PING\\r\\nBLPOP ${input.name ?? input} 0\\r\\n`);
+"""
 DRIVERS = ("pg", "postgres", "ioredis")
 REGISTRY = """
     const [, library, modules, ...names] = process.argv;

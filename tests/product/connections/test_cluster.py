@@ -7,6 +7,7 @@ from tests.harness.testbed import ROOT, Cluster, wait_until
 
 from .fixtures import (
     IN_DOUBT,
+    OPAQUE,
     ConnectionTest,
     DriverClient,
     Gate,
@@ -17,6 +18,7 @@ from .fixtures import (
     postgres,
     program,
     rows,
+    valkey,
     wait_closed,
     warnings_of,
 )
@@ -123,6 +125,16 @@ class Moves(ConnectionTest):
             for (let count = 0; count < 5; count++) await insert(db, input), await sleep("1s");
             await db.query("commit"); 0"""
         self.assertEqual((self.client.task(code, input=self.name).result(), rows(self.name)), (0, 5))
+
+    def test_input_wakes_tasks_on_the_nodes_with_their_connections(self):
+        names = [f"{self.name}{number}" for number in range(6)]
+        code = f'{OPAQUE} `${{await Promise.race([once(opaque, "data"), sleep("1h")])}}`'
+        tasks = [self.client.task(code, input=name) for name in names]
+        for task in tasks:
+            task.waiting("parked")
+        for name, task in zip(names, tasks, strict=True):
+            valkey().query("rpush", name, "item")
+            self.assertIn("item", task.result())
 
     def test_a_failover_loses_the_connection(self):
         self.open_transaction()

@@ -4,7 +4,7 @@ import socket
 
 from tests.harness.testbed import TIMEOUT_SECS, wait_until
 
-from .fixtures import ConnectionTest, DatabaseNode, backends, rows, unique, wait_closed, warnings_of
+from .fixtures import OPAQUE, ConnectionTest, DatabaseNode, backends, rows, unique, wait_closed, warnings_of
 
 MIB = 1 << 20
 
@@ -34,6 +34,23 @@ class IdleLimit(ConnectionTest):
         task.signal("go", True)
         # The write is still in doubt.
         wait_until("the question", lambda: "outcome" in [asked["name"] for asked in task.waiting("signals")], interval_secs=0.2)
+
+
+class Silence(ConnectionTest):
+    @classmethod
+    def setUpClass(cls):
+        cls.node = cls.enterClassContext(DatabaseNode("--tcp-idle-secs=10"))
+        cls.node.client.create_template()
+
+    def test_silence_settles_the_writes_of_another_protocol(self):
+        task = self.client.task(f'{OPAQUE} await signal("go")', input=self.name)
+        task.waiting("parked")
+        steps = self.client.call(task.path)["steps"]
+        wait_until("the step after the silence", lambda: self.client.call(task.path)["steps"] > steps, interval_secs=0.2)
+        self.node.kill()
+        self.node.restart()
+        task.signal("go", "resumed")
+        self.assertEqual(task.result(), "resumed")
 
 
 class Capacity(ConnectionTest):

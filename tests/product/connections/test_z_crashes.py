@@ -4,7 +4,21 @@ import unittest
 from functools import cache
 from types import SimpleNamespace
 
-from .fixtures import IN_DOUBT, LOST, RULES, Gate, backends, rows, shared_node, unique, valkey, warnings_of, web_server, web_socket_server
+from .fixtures import (
+    IN_DOUBT,
+    LOST,
+    OPAQUE,
+    RULES,
+    Gate,
+    backends,
+    rows,
+    shared_node,
+    unique,
+    valkey,
+    warnings_of,
+    web_server,
+    web_socket_server,
+)
 
 POOL = "const db = newPool(input.name, input.login); await pid(db);"
 STEP = 'await fetch(input.step, { method: "POST" });'
@@ -20,6 +34,13 @@ OPEN = """
 MESSAGE = f'await sleep(100); {OPEN} socket.send(input.name); await once(socket, "message");'
 CLOSE = 'socket.close(); await once(socket, "close");'
 SEND = f'{MESSAGE} await fetch(input.gate); {CLOSE} "done"'
+REDIS = 'import Redis from "ioredis"; const redis = new Redis(process.env.REDIS_URL); await redis.ping();'
+NOTICE = """
+    const client = await db.connect();
+    client.query("do $$ begin raise notice 'working'; perform pg_sleep(3600); end $$").catch(() => {});
+    await once(client, "notice");
+"""
+PIPELINE = 'redis.pipeline().ping().blpop(input.name, 0).exec(); await once(redis.stream, "data");'
 AFTER_STEP = POOL + STEP + INSERT + GATE
 # For each case: the rule, the code that prepares its session if it has one, and the code that is interrupted.
 TASKS = {
@@ -32,12 +53,11 @@ TASKS = {
     "settled": ("default", None, POOL + INSERT + STEP + GATE),
     "unanswered": ("default", None, POOL + 'db.query("select pg_sleep(3600)").catch(() => {}); await sleep(100);' + STEP + GATE),
     "kept": ("default", POOL, INSERT + GATE),
-    "redis": (
-        "default",
-        None,
-        f'import Redis from "ioredis"; const redis = new Redis(process.env.REDIS_URL); await redis.ping(); {STEP}'
-        f"await redis.incr(input.name); {GATE}",
-    ),
+    "notice": ("default", None, POOL + NOTICE + STEP + GATE),
+    "pipeline": ("default", None, REDIS + PIPELINE + STEP + GATE),
+    "opaque": ("default", None, OPAQUE + STEP + GATE),
+    "settled pipeline": ("default", None, REDIS + "await redis.pipeline().ping().incr(input.name).exec();" + STEP + GATE),
+    "redis": ("default", None, REDIS + STEP + "await redis.incr(input.name);" + GATE),
     **{f"WebSocket {rule}": (rule, None, OPEN + STEP + SEND) for rule in RULES},
     "WebSocket after the step": ("default", None, STEP + SEND),
     "WebSocket without a step": ("reject", None, SEND),
@@ -190,6 +210,15 @@ class Tasks(CrashTest):
     def test_a_later_step_does_not_settle_an_unanswered_write(self):
         case = crash()["unanswered"]
         self.assertIn(case.address, question(case)["question"])
+
+    def test_input_does_not_settle_a_write_before_its_answer_ends(self):
+        for label in "notice", "pipeline", "opaque":
+            with self.subTest(label):
+                self.assertIn(IN_DOUBT, question(crash()[label])["question"])
+
+    def test_a_later_step_settles_an_answered_pipeline(self):
+        case = crash()["settled pipeline"]
+        self.assertEqual((case.task.result(), valkey().query("get", case.name)), ("done", "1"))
 
 
 class WebSockets(CrashTest):

@@ -25,7 +25,7 @@ use crate::proto::{
     AssignTask, CancelTask, FinishTask, FireTask, NodeRecord, TaskFailure, TaskRecord, TaskState,
 };
 use crate::schedule::Schedule;
-use crate::state::{Feature, NextTask, NodeIncarnation, SlotsByOwner, StateReader, StoreError};
+use crate::state::{CONNECTIONS_CALL, Feature, NextTask, NodeIncarnation, SlotsByOwner, StateReader, StoreError};
 
 /// Maximum number of tasks of each kind (such as with or without a session) assigned before the state is read again.
 const ASSIGN_BATCH_MAX: usize = 256;
@@ -223,14 +223,9 @@ impl Assignments {
         now_ms: u64,
         takers: &mut [CandidateNode],
     ) -> Result<(), StoreError> {
-        // If all nodes are alike and have no MCP servers, the record does not affect placement, so skip reading it.
-        let are_alike = takers.windows(2).all(|it| {
-            it[0].architecture == it[1].architecture
-                && it[0].secrets == it[1].secrets
-                && it[0].capabilities == it[1].capabilities
-        });
+        // With one node, the record does not affect placement, so skip reading it.
         let has_servers = takers.iter().any(|taker| names_server(&taker.capabilities));
-        let record = match are_alike && !has_servers {
+        let record = match takers.len() <= 1 && !has_servers {
             true => None,
             false => state.task(&waiting.id).await?,
         };
@@ -317,7 +312,8 @@ fn names_server(capabilities: &[String]) -> bool {
     capabilities.iter().any(|name| name.starts_with("mcp:"))
 }
 
-/// A program returns to its previous node if the MCP servers there may hold its state or that of its session.
+/// A program returns to its previous node if the MCP servers there may hold its state or that of its session, or if
+/// a connection there has input for it or may owe it an answer.
 fn resume_placement(
     task: &TaskRecord,
     architecture: Option<Architecture>,
@@ -326,10 +322,14 @@ fn resume_placement(
 ) -> Placement {
     let uses_servers =
         names_server(&task.requires) || (!task.session.is_empty() && names_server(&task.prefers));
+    let needs_connections = task.program.as_ref().is_some_and(|program| {
+        let mut under_way = program.under_way.iter();
+        program.woken_fence == task.fence || under_way.any(|call| call.call == CONNECTIONS_CALL)
+    });
     let previous = (task.owner_node, task.owner_incarnation);
     let able = takers
         .iter()
-        .filter(|taker| uses_servers && taker.is_able());
+        .filter(|taker| (uses_servers || needs_connections) && taker.is_able());
     match able.min_by_key(|taker| (taker.shortfall(task, architecture), taker.life != previous)) {
         Some(best) if best.life == previous && (may_wait || best.has_free_slot()) => {
             Placement::There(previous)

@@ -149,6 +149,34 @@ fn only_last_missed_time_creates_task() {
 }
 
 #[test]
+fn program_returns_to_the_node_with_its_connections() {
+    let takers = [candidate(1, 9, 0, 0), candidate(2, 1, 0, 5)];
+    let written = crate::proto::TaskCall {
+        call: crate::state::CONNECTIONS_CALL,
+        what: "TCP a:1".to_owned(),
+    };
+    let there = Placement::There((2, 20));
+    for (woken_fence, under_way, expected) in [
+        (6, vec![], Placement::Kept),
+        (7, vec![], there),
+        (0, vec![written], there),
+    ] {
+        let task = TaskRecord {
+            fence: 7,
+            owner_node: 2,
+            owner_incarnation: 20,
+            program: Some(Box::new(crate::proto::TaskProgram {
+                woken_fence,
+                under_way,
+                ..Default::default()
+            })),
+            ..TaskRecord::default()
+        };
+        assert_eq!(resume_placement(&task, None, &takers, true), expected);
+    }
+}
+
+#[test]
 fn program_returns_to_the_node_with_its_servers() {
     let mut task = TaskRecord {
         owner_node: 2,

@@ -309,6 +309,7 @@ fn dispatch<V: View>(
         Kind::FinishTask(command) => tasks::finish(rows, context, command, &[]),
         Kind::TaskStep(command) => programs::step(rows, context, command, None),
         Kind::TellTask(command) => inbox::deliver(rows, context, command),
+        Kind::WakeTask(command) => programs::wake_for_connections(rows, context, &command),
         Kind::ClaimClientCalls(command) => client_calls::claim(rows, context, &command),
         Kind::AnswerClientCall(command) => client_calls::answer(rows, context, command),
         Kind::DecideApproval(command) => approvals::decide(rows, context, command),

@@ -10,6 +10,7 @@
 //! | | otherwise | also releases the steps before the previous cut |
 //! | with `wake_ms` | | also waits without a node until then; is due at once if there are unseen events |
 //! | TaskCallsOut with a connection | running with this fence, after a step | lists it in `under_way` until the next step |
+//! | WakeTask | waiting with this fence / otherwise | makes it due / TASK_FENCED |
 //! | FinishTask with a heap | the session is where the program started / has moved | moves it there / leaves it |
 //!
 //! A *cut* is a step whose commit holds the whole state and has no parent. A task references its last step and the step
@@ -159,6 +160,27 @@ pub(super) fn mark_connection_written<V: View>(
         program.under_way.push(written);
     }
     task.called_out = true;
+    write(rows, context, &before, task)
+}
+
+/// Makes a parked program due, and records that the node on which it parked has its connections.
+pub(super) fn wake_for_connections<V: View>(
+    rows: &mut Transaction<V>,
+    context: &Context<'_>,
+    command: &proto::WakeTask,
+) -> Result<Outcome, Abort> {
+    let record = rows.record::<TaskRecord>(&table::task(&command.id))?;
+    let Some(before) =
+        record.filter(|task| task.state() == TaskState::Waiting && task.fence == command.fence)
+    else {
+        return refuse(Reason::TaskFenced);
+    };
+    let mut task = before.clone();
+    let Some(program) = &mut task.program else {
+        return refuse(Reason::WrongState);
+    };
+    program.woken_fence = command.fence;
+    wake(&mut task, context.time_ms);
     write(rows, context, &before, task)
 }
 

@@ -53,3 +53,43 @@ async fn a_write_is_listed_once_and_until_the_next_step() {
         assert_eq!(listed, expected, "{command:?}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_program_that_waits_with_the_fence_is_woken() {
+    const FENCE: u64 = APPROVALS_ASSIGNED;
+    const TIME_MS: u64 = 1_800_000_000_000;
+    let directory = tempfile::tempdir().unwrap();
+    let mut state = StateHarness::open(directory.path()).expect("open the state");
+    state
+        .apply(LogGenerator { seed: 7 }.entries(0..FENCE + 1))
+        .await;
+    let step = |wake_ms| proto::TaskStep {
+        wake_ms,
+        ..approval_step(7, FENCE, &[])
+    };
+    let wake = |fence| {
+        Kind::WakeTask(proto::WakeTask {
+            id: "task-7".to_owned(),
+            fence,
+        })
+    };
+    for (kind, is_woken) in [
+        (commit_step(step(None), 21, 0), false),
+        (wake(FENCE), false),
+        (Kind::TaskStep(step(Some(u64::MAX))), false),
+        (wake(FENCE + 1), false),
+        (wake(FENCE), true),
+    ] {
+        let command = proto::Command {
+            time_ms: TIME_MS,
+            level: 14,
+            kind: Some(kind),
+            ..proto::Command::default()
+        };
+        state.apply_command(&command).await;
+        let task = state.reader.task("task-7").await.unwrap().unwrap();
+        let woken_fence = task.program.as_ref().unwrap().woken_fence;
+        assert_eq!(woken_fence == FENCE, is_woken, "{command:?}");
+        assert!(!is_woken || task.run_at_ms <= TIME_MS, "{task:?}");
+    }
+}

@@ -7,18 +7,24 @@ use std::time::{Duration, Instant};
 use base::erased;
 use base::names::Name;
 use cluster::node::Cluster;
-use cluster::proto::TaskState;
+use cluster::proto::command::Kind;
+use cluster::proto::{TaskState, WakeTask};
+use cluster::state::Feature;
+use futures::future::join_all;
 use sessions::SessionId;
+use stored_data::proposal::Proposal;
 use tcp::KeptConnections;
 
 const CHECK_PERIOD: Duration = Duration::from_millis(200);
+/// A wake-up that is not committed in this time is proposed again after the next check.
+const WAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Who may use kept connections next.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(in crate::run) enum Holder {
     Session(SessionId),
-    /// A durable program that waits, by its task's id.
-    Task(String),
+    /// A durable program that waits, by its task's id and the fence with which it parked.
+    Task { id: String, fence: u64 },
 }
 
 /// What a deposit does to connections that its holder already has.
@@ -179,7 +185,7 @@ impl ConnectionKeeper {
                     reset_ms: session.reset_ms,
                 })
             }
-            Holder::Task(id) => {
+            Holder::Task { id, .. } => {
                 let task = cluster.state().task(id).await.ok()??;
                 let may_resume_here = match task.state() {
                     TaskState::Waiting | TaskState::Queued => true,
@@ -194,6 +200,21 @@ impl ConnectionKeeper {
         }
     }
 
+    /// The tasks whose connections have something for them.
+    fn due_wakes(&self) -> Vec<WakeTask> {
+        let registry = self.registry();
+        let entries = registry.entries.iter();
+        entries
+            .filter_map(|(holder, entry)| match holder {
+                Holder::Task { id, fence } if entry.connections.wakes_task() => Some(WakeTask {
+                    id: id.clone(),
+                    fence: *fence,
+                }),
+                _ => None,
+            })
+            .collect()
+    }
+
     /// Whether the node is drained, or other nodes may have taken over its sessions. A single node only finds its lease
     /// late when it is overloaded.
     fn is_leaving(cluster: &Cluster) -> bool {
@@ -204,8 +225,22 @@ impl ConnectionKeeper {
     }
 }
 
-/// Closes connections that can no longer be used, so that their transactions release their locks. Ends when none is
-/// left, or with the keeper.
+/// Proposes the command, unless the task has not parked yet or has already been woken.
+async fn wake(cluster: &Cluster, command: WakeTask) {
+    let Ok(Some(task)) = cluster.state().task(&command.id).await else {
+        return;
+    };
+    let is_parked = task.state() == TaskState::Waiting && task.fence == command.fence;
+    let program = task.program.as_ref();
+    if is_parked && program.is_some_and(|program| program.woken_fence != command.fence) {
+        let deadline = Instant::now() + WAKE_TIMEOUT;
+        let proposal = Proposal::internal(cluster, Kind::WakeTask(command), deadline);
+        let _ = Box::pin(proposal.send()).await;
+    }
+}
+
+/// Closes connections that can no longer be used, so that their transactions release their locks, and wakes the tasks
+/// whose connections have input. Ends when no connection is left, or with the keeper.
 async fn watch(keeper: Weak<ConnectionKeeper>) {
     let mut checked_at = None;
     loop {
@@ -238,5 +273,9 @@ async fn watch(keeper: Weak<ConnectionKeeper>) {
             }
         }
         checked_at = applied;
+        if cluster.state().all_members_support(Feature::ConnectionWakes) {
+            let wakes = keeper.due_wakes().into_iter();
+            join_all(wakes.map(|command| wake(cluster, command))).await;
+        }
     }
 }

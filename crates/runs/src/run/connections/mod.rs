@@ -50,7 +50,7 @@ impl RunConnections {
             .is_some_and(|program| program.step.is_some());
         let predecessor = match (&request.task, scope.lock.map(|lock| lock.scope())) {
             _ if request.replay_journal.is_some() => None,
-            (Some(task), _) if is_resumed => Some(Holder::Task(task.id.clone())),
+            (Some(_), _) if is_resumed => None,
             (_, Some(Scope::Session(id))) => Some(Holder::Session(id)),
             _ => None,
         };
@@ -74,6 +74,13 @@ impl RunConnections {
             owner: Owner::default(),
             predecessor: Mutex::default(),
         }
+    }
+
+    /// Takes over what was kept for a program that resumes. Returns whether its code can still learn the outcome of
+    /// every write to them.
+    pub async fn resume_program(&self, holder: &Holder) -> bool {
+        let kept = self.keeper.withdraw(holder).await;
+        kept.is_some_and(|kept| self.table.adopt_for_task(kept))
     }
 
     /// Answers a blocking call. The first one takes over what was kept, so a run that is not committed closes it.

@@ -1,4 +1,5 @@
-//! Decides whether a program may resume although it has written to a connection since its last step.
+//! Decides whether a program may resume although it has written to a connection since its last step, or has lost one
+//! that owed it an answer.
 //!
 //! The node cannot repeat such a write, or learn its outcome. It can only let the code run again from the step.
 
@@ -28,13 +29,15 @@ pub(super) enum ConnectionVerdict {
     End(String),
 }
 
-/// Applies the rules of the connections in doubt, or a person's answer.
+/// Applies the rules of the connections in doubt, or a person's answer. With `is_intact`, the program has the TCP
+/// connections with which it parked, so none of them is in doubt.
 pub(super) async fn settle(
     pending_calls: &PendingCalls,
     inbox: &TaskInbox,
     policy: &Policy,
+    is_intact: bool,
 ) -> Result<ConnectionVerdict, Error> {
-    let doubts = doubts(&pending_calls.table(), policy);
+    let doubts = doubts(&pending_calls.table(), policy, is_intact);
     if doubts.is_empty() {
         return Ok(ConnectionVerdict::Resume);
     }
@@ -63,7 +66,7 @@ pub(super) async fn settle(
     };
     let names: Vec<_> = doubts.into_iter().map(|(name, _)| name).collect();
     let known = format!(
-        "was interrupted while it used {}, so what it sent there after its last step may have taken effect",
+        "was interrupted while it used {}, so what it last sent there may have taken effect",
         names.join(" and ")
     );
     let mut waits = {
@@ -108,8 +111,8 @@ pub(super) async fn settle(
 /// The connections in doubt that no rule calls safe, each with its rule.
 ///
 /// The node does not record a WebSocket's messages, so one that was open at the step is in doubt.
-fn doubts(table: &PendingCallTable, policy: &Policy) -> Vec<(String, OnUnknown)> {
-    let connections = table.connections_in_doubt.iter().filter_map(|name| {
+fn doubts(table: &PendingCallTable, policy: &Policy, is_intact: bool) -> Vec<(String, OnUnknown)> {
+    let connections = table.connections_in_doubt.iter().filter(|_| !is_intact).filter_map(|name| {
         let rule = policy.tcp_effects(&tcp::destination_of(name)?)?;
         Some((name.clone(), rule.unknown.unwrap_or(OnUnknown::Ask)))
     });

@@ -73,7 +73,7 @@ impl Program<'_> {
         };
         let mut deposit = Deposit::default();
         if is_suspended {
-            let holder = Holder::Task(self.inbox.task.id.clone());
+            let holder = Holder::Task { id: self.inbox.task.id.clone(), fence: self.inbox.task.fence.0 };
             deposit = self.guard.record.context.connections.keep_for(holder).await;
         }
         let lock = attempt.step(encoded, self.is_cut_due()).boxed().await?;
@@ -202,7 +202,9 @@ impl Program<'_> {
         let has_slow_call = table.awaits_approval() || (is_client_slow && table.awaits_client());
         let is_worker_idle =
             paused.is_idle || (has_slow_call && is_timer_far && !paused.has_local_work);
-        is_worker_idle && table.is_idle()
+        // An older engine takes any input for an answer. The rest of the answer then wakes the program.
+        let may_owe_answer = paused.is_idle && table.is_woken_by_input();
+        is_worker_idle && (table.is_idle() || (may_owe_answer && table.has_only_waits()))
     }
 
     /// Adds the rest of the program's state to the snapshot of its pending `calls`.

@@ -29,6 +29,7 @@ use super::recover::Recovery;
 use super::recover_connections::{self, ConnectionVerdict};
 use super::slice::SliceHost;
 use super::step::ProgramStart;
+use crate::run::connections::Holder;
 use crate::run::context::CallMode;
 use crate::run::drive::FinishGuard;
 use crate::run::limits::Limits;
@@ -226,7 +227,13 @@ impl Program<'_> {
                 return Ok(ControlFlow::Break(suspended_end()));
             }
             let policy = &self.call_context.policy;
-            match recover_connections::settle(&self.pending_calls, &self.inbox, policy).await? {
+            let holder = Holder::Task {
+                id: step.task.clone(),
+                fence: step.fence,
+            };
+            let connections = &self.guard.record.context.connections;
+            let is_intact = connections.resume_program(&holder).await;
+            match recover_connections::settle(&self.pending_calls, &self.inbox, policy, is_intact).await? {
                 ConnectionVerdict::Resume => {}
                 ConnectionVerdict::Wait => return Ok(ControlFlow::Break(suspended_end())),
                 ConnectionVerdict::End(message) => {

@@ -83,13 +83,19 @@ impl PendingCallTable {
         })
     }
 
+    /// Whether a parked program is woken for its connections, and returns to the node that has them.
+    pub fn is_woken_by_input(&self) -> bool {
+        let state = self.inbox.cluster.state();
+        state.all_members_support(Feature::ConnectionWakes)
+    }
+
     /// Begins the plan of a step. The step settles all writes but those whose answers are not in its heap.
     pub fn settle_answered_writes(&mut self) {
         self.has_step = true;
         self.planned_steps += 1;
         self.connections_in_doubt = self
             .connections
-            .in_doubt()
+            .in_doubt(self.is_woken_by_input())
             .iter()
             .map(tcp::describe)
             .collect();

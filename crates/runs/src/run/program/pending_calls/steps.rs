@@ -17,6 +17,11 @@ impl PendingCallTable {
     /// Whether only signal waits, client calls, calls that await approval and idle TCP connections are pending, and
     /// nothing is left to deliver.
     pub fn is_idle(&self) -> bool {
+        self.has_only_waits() && !self.connections.awaits_answer()
+    }
+
+    /// Like [`Self::is_idle`], but a connection may wait for an answer.
+    pub fn has_only_waits(&self) -> bool {
         self.held.is_empty()
             && (!self.is_cancel_wanted || self.has_claimed_calls)
             && self.open.values().all(|entry| {
@@ -26,7 +31,6 @@ impl PendingCallTable {
                     || (entry.call.is_tcp()
                         && entry.call.stage == Stage::Live { is_answered: true })
             })
-            && !self.connections.awaits_answer()
     }
 
     /// An answer has not been handed to the code yet.

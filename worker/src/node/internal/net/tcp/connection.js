@@ -49,8 +49,6 @@ class TcpConnection {
   /** The real host and port, once the node has connected. */
   name;
   unsentBytes = 0;
-  /** Whether nothing has arrived since the last write. */
-  isUnanswered = false;
   /** Whether synchronous code is blocked on the connection. */
   isAwaited = false;
   isReferenced = true;
@@ -61,6 +59,8 @@ class TcpConnection {
   /** When the last bytes came or went in this run. @type {number | undefined} */
   lastTrafficMs = undefined;
   #isSafe = false;
+  /** Undefined after input, which only the node can tell from the end of an answer. @type {boolean | undefined} */
+  #isUnanswered = false;
   // The call belongs to the prelude, and must not reach user code.
   /** @type {Prelude.Call | undefined} */
   #call = undefined;
@@ -106,6 +106,15 @@ class TcpConnection {
 
   get hasOutput() {
     return this.#inFlight !== undefined || this.#outbox.length > 0 || this.#isHandshaking;
+  }
+
+  /** Whether the server owes an answer to a write. */
+  get isUnanswered() {
+    if (this.#isUnanswered !== undefined) return this.#isUnanswered;
+    const isUnanswered = ask(TCP, { unanswered: { id: this.id, received: this.#received } }).reply.is_unanswered === true;
+    // The node may not have seen a message that is still on its way.
+    if (this.#inFlight === undefined) this.#isUnanswered = isUnanswered;
+    return isUnanswered;
   }
 
   /** Whether the node has yet to ask for a message. A frame that crosses a pause keeps the program from parking. */
@@ -220,8 +229,13 @@ class TcpConnection {
     return { id: this.id, sent: this.#sent, received: this.#received };
   }
 
-  /** Takes back the last message if the node has not `accepted` it. @param {number | null} accepted */
-  reconcile(accepted) {
+  /**
+   * Takes back the last message if the node has not `accepted` it.
+   * @param {number | null} accepted
+   * @param {boolean} isUnanswered
+   */
+  reconcile(accepted, isUnanswered) {
+    this.#isUnanswered ??= isUnanswered;
     const message = this.#inFlight;
     this.#inFlight = undefined;
     if (message === undefined) return;
@@ -323,7 +337,7 @@ class TcpConnection {
     } else if (this.#onSecured !== undefined) {
       this.#rejectPlainInput();
     } else if (piece !== undefined) {
-      this.isUnanswered = false;
+      this.#isUnanswered = undefined;
       if (!this.#isClosing) this.#receive(piece);
     }
   }
@@ -341,7 +355,7 @@ class TcpConnection {
   /** @param {Net.TlsSession} session */
   #secured(session) {
     const onSecured = this.#onSecured;
-    this.isUnanswered = false;
+    this.#isUnanswered = false;
     this.#requestInput();
     try {
       onSecured?.(session);
@@ -380,7 +394,7 @@ class TcpConnection {
       const bytes = next.take(PIECE_BYTES_MAX);
       this.#inFlight = bytes;
       this.#origin = next.origin;
-      if (!isHeartbeat(bytes)) this.isUnanswered = this.isUsed = true;
+      if (!isHeartbeat(bytes)) this.#isUnanswered = this.isUsed = true;
     }
     if (typeof next === "string" || next.length === 0) this.#outbox.shift();
     this.#isWanted = false;

@@ -47,8 +47,10 @@ const pinsProgram = (bits) => {
   if ((bits & (HAS_TIMEOUT | AWAITS_SIGNAL | HAS_SLEEP)) === 0 || listenTimer !== undefined || endTimer !== undefined) return true;
   const idleMs = internal.features().tcp?.idle_ms ?? 0;
   const now = nowMs();
-  for (const { expectsFrame, isAwaited, isUnanswered, lastTrafficMs = Number.NEGATIVE_INFINITY } of connections) {
-    if (expectsFrame || isAwaited || now - lastTrafficMs < Math.max(isUnanswered ? idleMs : 0, PARK_SILENCE_MS)) return true;
+  for (const connection of connections) {
+    const silenceMs = now - (connection.lastTrafficMs ?? Number.NEGATIVE_INFINITY);
+    if (connection.expectsFrame || connection.isAwaited || silenceMs < PARK_SILENCE_MS) return true;
+    if (silenceMs < idleMs && connection.isUnanswered) return true;
   }
   return false;
 };
@@ -70,9 +72,11 @@ const hooks = {
   delayEnd(isTopLevelAsync) {
     const now = nowMs();
     let delayMs = 0;
-    for (const { isNew, isReferenced, isUnanswered, isUsed, lastTrafficMs } of connections) {
+    for (const connection of connections) {
+      const { isNew, isReferenced, isUsed, lastTrafficMs } = connection;
       // A subscription may never fall silent, so a run that only listens does not wait.
       if (!isReferenced || !isUsed || lastTrafficMs === undefined) continue;
+      const { isUnanswered } = connection;
       // Without a top-level `await`, nothing else says when the code has finished.
       if (!isTopLevelAsync && isUnanswered) delayMs = SILENCE_MS;
       else if (!isTopLevelAsync || isUnanswered || isNew) delayMs = Math.max(delayMs, lastTrafficMs + SILENCE_MS - now);
@@ -91,7 +95,9 @@ const hooks = {
       const all = [...connections];
       const { reply } = ask(TCP, { leave: { is_end: isEnd, connections: all.map((connection) => connection.leave()) } });
       token = reply.token;
-      for (const [index, connection] of all.entries()) connection.reconcile(reply.accepted?.[index] ?? null);
+      for (const [index, connection] of all.entries()) {
+        connection.reconcile(reply.accepted?.[index] ?? null, reply.unanswered?.[index] === true);
+      }
     }
     isActive = false;
     if (!isEnd) return;

@@ -179,7 +179,10 @@ impl Feature {
             | Self::ConsoleStreams
             | Self::FileMoves
             | Self::MovePolicies => 13,
-            Self::RestoredTasks | Self::HeapAllowlists | Self::ChatOwners | Self::ConnectionWakes => 14,
+            Self::RestoredTasks
+            | Self::HeapAllowlists
+            | Self::ChatOwners
+            | Self::ConnectionWakes => 14,
         }
     }
 }

@@ -217,7 +217,9 @@ impl ConnectionTable {
         let state = self.state();
         let entries = state.entries.values();
         entries
-            .filter(|entry| entry.has_write_in_doubt() || (doubts_opaque && entry.settles_at(idle).is_some()))
+            .filter(|entry| {
+                entry.has_write_in_doubt() || (doubts_opaque && entry.settles_at(idle).is_some())
+            })
             .map(|entry| entry.connection.destination.clone())
             .collect()
     }

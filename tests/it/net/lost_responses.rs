@@ -48,7 +48,7 @@ async fn serve(stream: TcpStream, payments: Payments) -> std::io::Result<()> {
     let (status, length) = match path.split('/').nth(2).filter(|_| is_first) {
         Some("drop") => return Ok(()),
         Some("stall") => return stream.read_u8().await.map(drop),
-        Some("slow") => {
+        Some("slow") if !path.ends_with("/release") => {
             wait_until("the release", async || {
                 let payments = payments.lock().expect("not poisoned");
                 payments

@@ -25,7 +25,9 @@ use crate::proto::{
     AssignTask, CancelTask, FinishTask, FireTask, NodeRecord, TaskFailure, TaskRecord, TaskState,
 };
 use crate::schedule::Schedule;
-use crate::state::{CONNECTIONS_CALL, Feature, NextTask, NodeIncarnation, SlotsByOwner, StateReader, StoreError};
+use crate::state::{
+    CONNECTIONS_CALL, Feature, NextTask, NodeIncarnation, SlotsByOwner, StateReader, StoreError,
+};
 
 /// Maximum number of tasks of each kind (such as with or without a session) assigned before the state is read again.
 const ASSIGN_BATCH_MAX: usize = 256;

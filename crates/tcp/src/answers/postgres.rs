@@ -70,7 +70,10 @@ impl Requests {
         while let Some(header) = self.headers.next(&mut bytes, HEADER_BYTES) {
             match self.headers.begin_body(header)? {
                 b'Q' | b'F' => (self.queries, self.trailing_syncs) = (self.queries + 1, 0),
-                b'S' => (self.queries, self.trailing_syncs) = (self.queries + 1, self.trailing_syncs + 1),
+                b'S' => {
+                    (self.queries, self.trailing_syncs) =
+                        (self.queries + 1, self.trailing_syncs + 1)
+                }
                 b'E' => self.trailing_syncs = 0,
                 b'd' | b'c' | b'f' => self.queries -= std::mem::take(&mut self.trailing_syncs),
                 _ => {}

@@ -39,7 +39,11 @@ fn messages(tags: &str) -> Vec<u8> {
 fn postgres_answers_end_with_ready_for_query() {
     check(&[
         (b"\0\0\0\x08\x04\xd2\x16\x2f", b"S", State::Answered),
-        (b"\0\0\0\x09\0\x03\0\0\0", &messages("RSKZ"), State::Answered),
+        (
+            b"\0\0\0\x09\0\x03\0\0\0",
+            &messages("RSKZ"),
+            State::Answered,
+        ),
         (&messages("Q"), &messages("NAS"), State::Owed),
         (b"", &messages("CZ"), State::Answered),
         (&messages("PBESPBES"), &messages("12CZ"), State::Owed),
@@ -62,13 +66,20 @@ fn redis_answers_each_command_once() {
         (SUBSCRIBE, b"*1\r\n:1\r\n*1\r\n:2\r\n", State::Answered),
         (GET, b"$3\r\nab", State::Owed),
         (b"", b"c\r\n", State::Answered),
-        (b"*3\r\n$6\r\nclient\r\n$5\r\nreply\r\n$3\r\noff\r\n", b"", State::Opaque),
+        (
+            b"*3\r\n$6\r\nclient\r\n$5\r\nreply\r\n$3\r\noff\r\n",
+            b"",
+            State::Opaque,
+        ),
     ]);
 }
 
 #[test]
 fn other_protocols_are_opaque() {
-    check(&[(b"", b"220 ready\r\n", State::Opaque), (b"*1\r\n", b"", State::Opaque)]);
+    check(&[
+        (b"", b"220 ready\r\n", State::Opaque),
+        (b"*1\r\n", b"", State::Opaque),
+    ]);
     check(&[(b"PING\r\n", b"+PONG\r\n", State::Opaque)]);
     check(&[(b"\0\0\0\x10\0\x12\0\x03", b"", State::Opaque)]);
     check(&[(b"*1\r\n$4\r\nPING\r\n", b"$99999999999\r\n", State::Opaque)]);

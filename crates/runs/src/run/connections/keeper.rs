@@ -24,7 +24,10 @@ const WAKE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(in crate::run) enum Holder {
     Session(SessionId),
     /// A durable program that waits, by its task's id and the fence with which it parked.
-    Task { id: String, fence: u64 },
+    Task {
+        id: String,
+        fence: u64,
+    },
 }
 
 /// What a deposit does to connections that its holder already has.
@@ -273,7 +276,10 @@ async fn watch(keeper: Weak<ConnectionKeeper>) {
             }
         }
         checked_at = applied;
-        if cluster.state().all_members_support(Feature::ConnectionWakes) {
+        if cluster
+            .state()
+            .all_members_support(Feature::ConnectionWakes)
+        {
             let wakes = keeper.due_wakes().into_iter();
             join_all(wakes.map(|command| wake(cluster, command))).await;
         }

@@ -112,10 +112,14 @@ pub(super) async fn settle(
 ///
 /// The node does not record a WebSocket's messages, so one that was open at the step is in doubt.
 fn doubts(table: &PendingCallTable, policy: &Policy, is_intact: bool) -> Vec<(String, OnUnknown)> {
-    let connections = table.connections_in_doubt.iter().filter(|_| !is_intact).filter_map(|name| {
-        let rule = policy.tcp_effects(&tcp::destination_of(name)?)?;
-        Some((name.clone(), rule.unknown.unwrap_or(OnUnknown::Ask)))
-    });
+    let connections = table
+        .connections_in_doubt
+        .iter()
+        .filter(|_| !is_intact)
+        .filter_map(|name| {
+            let rule = policy.tcp_effects(&tcp::destination_of(name)?)?;
+            Some((name.clone(), rule.unknown.unwrap_or(OnUnknown::Ask)))
+        });
     let web_sockets = table
         .calls()
         .filter(|call| {

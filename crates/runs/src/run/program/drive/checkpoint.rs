@@ -73,7 +73,10 @@ impl Program<'_> {
         };
         let mut deposit = Deposit::default();
         if is_suspended {
-            let holder = Holder::Task { id: self.inbox.task.id.clone(), fence: self.inbox.task.fence.0 };
+            let holder = Holder::Task {
+                id: self.inbox.task.id.clone(),
+                fence: self.inbox.task.fence.0,
+            };
             deposit = self.guard.record.context.connections.keep_for(holder).await;
         }
         let lock = attempt.step(encoded, self.is_cut_due()).boxed().await?;

@@ -233,7 +233,9 @@ impl Program<'_> {
             };
             let connections = &self.guard.record.context.connections;
             let is_intact = connections.resume_program(&holder).await;
-            match recover_connections::settle(&self.pending_calls, &self.inbox, policy, is_intact).await? {
+            match recover_connections::settle(&self.pending_calls, &self.inbox, policy, is_intact)
+                .await?
+            {
                 ConnectionVerdict::Resume => {}
                 ConnectionVerdict::Wait => return Ok(ControlFlow::Break(suspended_end())),
                 ConnectionVerdict::End(message) => {

@@ -36,6 +36,7 @@ const FILES: &[(&str, &str)] = embed![
     "_mcp_v8/hooks.py",
     "_mcp_v8/http_socket.py",
     "_mcp_v8/httpx_transport.py",
+    "_mcp_v8/immediate_exit.py",
     "_mcp_v8/immortality.py",
     "_mcp_v8/integer_checks.py",
     "_mcp_v8/integer_libraries.py",

@@ -114,6 +114,11 @@ class Scripts(HabitTest):
             self.assertEqual(self.result(f"python({start}, '-c', input='in')"), [3, "1 ['-c'] in __main__\n", "b\n"])
         self.assertEqual(self.result("import counter; counter.n, os.getcwd(), open('out').read()"), [10, "/workspace", "kept"])
 
+    def test_an_immediate_exit_runs_no_handler(self):
+        script = "import os\ntry:\n    os._exit(4)\nexcept BaseException:\n    print('except')\nfinally:\n    print('finally')\nprint('end')"
+        for _ in range(2):
+            self.assertEqual(self.cell("python('-c', input)", input=script)["result"], [4, "", ""])
+
     def test_failures(self):
         for arguments, status, error in [
             (["-c", "1 / 0"], 1, "ZeroDivisionError"),

@@ -14,12 +14,9 @@ from typing import Any
 
 from . import figures, local_time, session_imports
 from .callers import is_user_code
+from .immediate_exit import exit_script
 
 STREAMS = ("stdin", "stdout", "stderr")
-
-
-class ImmediateExit(SystemExit):
-    """Replaces `os._exit`."""
 
 
 class ProcessState:
@@ -47,7 +44,7 @@ class ProcessState:
         self.add(logging.root, handlers=[], level=logging.WARNING)
         self.add(logging.root.manager, loggerDict={}, disable=logging.NOTSET)
         self.add(atexit, register=self._register, unregister=self._unregister)
-        self.add(os, _exit=_exit)
+        self.add(os, _exit=exit_script)
 
     def add(self, owner: object, **attributes: object) -> None:
         self._parts += [(partial(_exchange_attribute, owner, name), value) for name, value in attributes.items()]
@@ -74,10 +71,6 @@ class ProcessState:
 
     def _unregister(self, function: object) -> None:
         self.exit_handlers = [handler for handler in self.exit_handlers if handler.func != function]
-
-
-def _exit(status: int) -> None:
-    raise ImmediateExit(status)
 
 
 def _exchange_attribute(owner: object, name: str, value: object) -> object:

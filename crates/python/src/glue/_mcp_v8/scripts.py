@@ -25,8 +25,9 @@ from _mcp_v8_core import schedule
 from . import exits, figures, open_files, operations, pip, runs, session_imports, tracebacks
 from .commands import Command, Outcome
 from .operations import Script, ScriptTimeout, script_deadline
+from .immediate_exit import ImmediateExit, end_script
 from .patch_logs import PatchLog
-from .process_state import STREAMS, ImmediateExit, ProcessState
+from .process_state import STREAMS, ProcessState
 
 USAGE_STATUS = 2
 # An exception in these modules could lose a callback, or interrupt the clean-up.
@@ -138,6 +139,7 @@ def _run_to_exit(arguments: list[str], state: ProcessState) -> int:
         while state.exit_handlers:
             _exit_status(state.exit_handlers.pop(), state)
     finally:
+        end_script()
         # The script may have replaced these, and the log restores them.
         for stream in sys.__stdout__, sys.__stderr__, sys.stdout, sys.stderr:
             with suppress(Exception):

@@ -300,6 +300,7 @@ pub struct CancelQuery {
 /// it has already created are not affected.
 ///
 /// If the task has saved a step, whatever it is awaiting is rejected with an `AbortError`, so that it can clean up.
+/// Only `finally`, `using` and `with` can then have side effects.
 #[utoipa::path(
     post,
     path = "/api/tasks/{id}/cancel",

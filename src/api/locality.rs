@@ -8,6 +8,7 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 use axum::extract::{ConnectInfo, Request};
+use axum::http::HeaderMap;
 use axum::http::uri::Authority;
 use cluster::peers::is_forwarded;
 use common::config::Config;
@@ -31,6 +32,9 @@ pub enum Stranger {
     /// The request has forwarding headers.
     #[error("the request comes through a proxy")]
     Forwarded,
+    /// A page of another origin has embedded the URL, for example as a script or an image.
+    #[error("the request comes from a web page")]
+    Page,
 }
 
 impl Stranger {
@@ -38,6 +42,7 @@ impl Stranger {
     pub fn alternative(&self) -> &'static str {
         match self {
             Self::Host(_) => "add the host to --allowed-hosts",
+            Self::Page => "add the page's origin to --allowed-origins",
             Self::Peer(_) | Self::Forwarded => "admit everyone with --allow-anonymous",
         }
     }
@@ -60,6 +65,8 @@ pub struct Locality {
     hosts: Arc<[String]>,
     is_bound_to_loopback: bool,
     peers: Peers,
+    /// Whether some pages may call the node. An embedding does not say which page it is from.
+    admits_pages: bool,
 }
 
 impl Locality {
@@ -79,6 +86,7 @@ impl Locality {
                 .collect(),
             is_bound_to_loopback: config.http.bind_host.to_canonical().is_loopback(),
             peers,
+            admits_pages: !config.http.allowed_origins.is_empty(),
         }
     }
 
@@ -98,6 +106,9 @@ impl Locality {
         }
         if !matches!(self.peers, Peers::Any) && is_forwarded(request.headers()) {
             return Err(Stranger::Forwarded);
+        }
+        if !self.admits_pages && is_embedded_by_page(request.headers()) {
+            return Err(Stranger::Page);
         }
         // An engine relays some other machines from the gateway. They address the host, and not the container.
         self.check_host(request, |address| {
@@ -138,6 +149,13 @@ impl Locality {
     }
 }
 
+/// A browser sends such a request without an `Origin`. Following a link gives the page nothing, so that is allowed.
+fn is_embedded_by_page(headers: &HeaderMap) -> bool {
+    let is = |name: &str, expected: &str| headers.get(name).is_some_and(|value| value == expected);
+    let is_foreign = is("sec-fetch-site", "cross-site") || is("sec-fetch-site", "same-site");
+    is_foreign && !is("sec-fetch-dest", "document")
+}
+
 /// Whether an interface has this address. The kernel binds a socket to no other, and the call does not block.
 fn is_own(address: IpAddr) -> bool {
     UdpSocket::bind((address, 0)).is_ok()
@@ -157,6 +175,7 @@ mod tests {
             hosts: ["api.example".to_owned(), "other.example:81".to_owned()].into(),
             is_bound_to_loopback: false,
             peers,
+            admits_pages: false,
         }
     }
 

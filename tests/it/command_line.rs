@@ -86,3 +86,28 @@ async fn health_command_queries_server() {
     assert_eq!(nobody.code, Some(3));
     assert!(nobody.err.contains("127.0.0.1:1"), "{}", nobody.err);
 }
+
+/// The key must not go to the application at the root of a shared host.
+#[tokio::test]
+async fn commands_keep_the_path_of_their_url() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+        .await
+        .expect("a port");
+    let address = listener.local_addr().expect("an address");
+    let echo = axum::Router::new().fallback(async |uri: axum::http::Uri| {
+        (
+            axum::http::StatusCode::NOT_FOUND,
+            format!("asked for {uri}"),
+        )
+    });
+    let server = tokio::spawn(async move { axum::serve(listener, echo).await });
+    for url in [
+        format!("http://{address}/js"),
+        format!("{address}/js/"),
+        format!("http://{address}/js/mcp"),
+    ] {
+        let output = run(program().args(["health", "--url", &url])).await;
+        assert_eq!(output.out, "asked for /js/readyz\n", "{output:?}");
+    }
+    server.abort();
+}

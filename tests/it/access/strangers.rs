@@ -61,6 +61,13 @@ async fn pages_and_proxies_need_a_key_on_every_route() {
             assert_needs_key(request, &format!("{route} with {name}")).await;
         }
     }
+    for (destination, expected) in [("script", 401), ("iframe", 401), ("document", 200)] {
+        let request = anonymous
+            .request("GET /api/me")
+            .header("sec-fetch-site", "cross-site");
+        let request = request.header("sec-fetch-dest", destination);
+        assert_eq!(status(request).await, expected, "{destination}");
+    }
     for route in ["GET /livez", "GET /readyz", "GET /health"] {
         let probe = anonymous.request(route).header("host", PAGE);
         assert_eq!(

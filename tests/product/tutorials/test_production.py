@@ -10,8 +10,8 @@ from tests.harness.testbed import ROOT, Cluster, Node, Process, reserve_port, wa
 
 from .pages import PROGRAM, blocks_of, run_blocks
 
-# A node with default settings has enough slots and space, a correct clock and one version.
-PASSED_BY_DEFAULT = ("runs_max", "disk_free_bytes", "clock_offset", ".version")
+# A node with default settings has enough slots and space, a correct clock, one version and the same kernel.
+PASSED_BY_DEFAULT = ("runs_max", "disk_free_bytes", "clock_offset", ".version", ".hazards")
 
 
 class HttpsNode(Node):

@@ -64,6 +64,45 @@ async fn a_crash_repeats_only_safe_calls() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_retry_of_a_lost_call_is_not_sent() {
+    let shop = Shop::start("[tools]\nsafe = ['shop.read_item']", "").await;
+    std::fs::write(shop.path("hold"), "").expect("create a file");
+    // The first call starts the server, so that the others are sent before their timeouts.
+    let twice = |tool: &str, arguments: &str| {
+        json!({"code": format!(
+            "await tools.shop.get_sum({{ first: 1, second: 2 }});
+             const call = () => tools.shop.{tool}({arguments}, {{ signal: AbortSignal.timeout(2000) }})
+               .catch((error) => error.cause?.code ?? error.name);
+             [await call(), await call()]"
+        )})
+    };
+    let late = "TimeoutError";
+    for (tool, arguments, outcomes, calls) in [
+        ("pay", "{ invoice: '7' }", [late, "outcome_unknown"], 1),
+        ("read_item", "{}", [late, late], 2),
+    ] {
+        assert_eq!(shop.result(twice(tool, arguments)).await, json!(outcomes));
+        assert_eq!(shop.logged(tool), calls);
+    }
+    let invalid = twice("reply", "{ result: { content: [], isError: 'yes' } }");
+    assert_eq!(shop.result(invalid).await[1], "outcome_unknown");
+    assert_eq!(shop.logged("reply"), 1);
+
+    let task = shop
+        .post("/api/tasks", twice("pay", "{ invoice: '7' }"))
+        .await;
+    let path = format!("/api/tasks/{}", task["task_id"].as_str().expect("an id"));
+    wait_until("the question about the repeat", async || {
+        let (_, task) = get(&shop.node.url(""), &path).await;
+        task["waiting"]
+            .to_string()
+            .contains("tool shop.pay was sent")
+    })
+    .await;
+    assert_eq!(shop.logged("pay"), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_timeline_shows_no_call_before_its_approval() {
     let shop = Shop::start("[tools]\napprove = ['shop.delete_*']", "").await;
     let code = "await tools.shop.delete_item({ item_id: '1' })";

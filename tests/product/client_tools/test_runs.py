@@ -97,10 +97,10 @@ class RunTests(ClusterTest):
         return self.cluster.alice.call(path)
 
     def test_a_disconnect_leaves_the_outcome_unknown(self) -> None:
-        code = "[await tools.echo({}).catch(error => error.cause.code), await tools.echo({}).catch(error => error.code)]"
+        code = "const echo = n => tools.echo({n}).catch(error => error.cause.code); [await echo(1), await echo(1), await echo(2)]"
         for _ in self.cluster.ports:
             end = self.after_disconnect({"code": code, "tools": [ECHO], "session": "gone"})
-            self.assertEqual(end["result"], ["outcome_unknown", "connection_lost"])
+            self.assertEqual(end["result"], ["outcome_unknown", "outcome_unknown", "connection_lost"])
 
     def test_a_disconnect_cancels_a_run_without_tools(self) -> None:
         end = self.after_disconnect({"code": "console.log(1); await new Promise(resolve => setTimeout(resolve, 100_000))"})

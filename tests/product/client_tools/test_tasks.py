@@ -92,6 +92,12 @@ class TaskTests(ClusterTest):
         task.answer(calls[4], result="renewed")
         self.assertEqual(task.result(), ["repeated", "outcome_unknown", "123", "late", "renewed"])
 
+    def test_a_retry_of_a_call_in_doubt_is_not_offered(self) -> None:
+        task = self.task("await tools.pay({}).catch(() => tools.pay({})).catch(error => error.message)", PAY)
+        task.claim(lease_ms=SHORT_LEASE_MS)
+        task.decide(task.waiting("signals")[0], "failed")
+        self.assertIn("nothing was sent: an identical tool pay", task.result())
+
     def test_a_running_program_stops_for_a_call_in_doubt(self) -> None:
         task = self.task("const timer = setInterval(() => {}, 100); await tools.pay({}).finally(() => clearInterval(timer))", PAY)
         task.claim(lease_ms=SHORT_LEASE_MS)

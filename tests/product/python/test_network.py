@@ -121,6 +121,25 @@ class Network(fixtures.PythonTest):
         self.assertEqual(task.result(), "amount=42")
         self.assertEqual(len(self.web.requests_to(path)), 1)
 
+    def test_a_retry_after_a_lost_response_is_not_sent(self):
+        retry = """
+            for attempt in range(3):
+                try:
+                    send(input, b"amount=5", timeout=2)
+                except Exception as error:
+                    message = str(error)
+            message
+        """
+        for name, library in LIBRARIES.items():
+            with self.subTest(name):
+                path, code = f"/{fixtures.unique()}", dedent(library) + dedent(retry)
+                self.hold(path)
+                self.assertIn("nothing was sent", self.alice.result(code, input=self.web.url + path))
+                self.assertEqual(len(self.web.requests_to(path)), 1)
+                task = self.alice.task(code, input=self.web.url + path)
+                self.assertEqual(task.waiting("signals")[0]["name"], "outcome")
+                self.assertEqual(len(self.web.requests_to(path)), 2)
+
     def test_cancellation_during_a_request_runs_finally(self):
         release = self.hold(f"/{self.session}/held")
         code = """

@@ -161,7 +161,7 @@ async fn local(
             let directory =
                 tempfile::tempdir().context("cannot create a directory for commands")?;
             let sandbox = Sandbox::start(commands, directory.path(), egress).await?;
-            runs.enable_commands(sandbox, directory.path().join("checkouts"))?;
+            runs.enable_commands(sandbox, directory.path().join("checkouts"), None)?;
             Some(directory)
         }
         None => None,

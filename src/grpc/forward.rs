@@ -90,7 +90,11 @@ impl ForwardService {
                     .answer_call(caller, &seen()?, &answer.call_id, result);
                 json(&receipt.map_err(error_status)?)
             }
-            Call::List(list) => json(&self.runs.list(parsed(&list.page_json)?)),
+            Call::List(list) => {
+                // A peer claims the sessions of a drained node once they have no unfinished run.
+                self.runs.await_background_files().await;
+                json(&self.runs.list(parsed(&list.page_json)?))
+            }
             Call::Execute(execute) => self.run(&execute, None).await?,
             Call::Submit(submit) => self.run(&submit, Some(wait(submit.wait_ms))).await?,
             Call::AwaitApplied(entry) => json(&self.executions.await_applied(entry.index).await),

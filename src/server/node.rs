@@ -99,7 +99,7 @@ impl Node {
         let checkouts = home.path().join("checkouts");
         if let Some(sandbox) = sandbox {
             let runs = services.executions.runs();
-            let enabled = runs.enable_commands(sandbox, checkouts);
+            let enabled = runs.enable_commands(sandbox, checkouts, services.sessions.clone());
             enabled.context("can't prepare the directory for checkouts")?;
             if let Some(commands) = runs.commands() {
                 commands.end_processes_with_agents(agents::has_finished);

@@ -199,7 +199,7 @@ codes! {
     QuotaExceeded: "quota_exceeded", 429, -32603, "Quota exceeded", before: QueueFull;
     /// The path does not exist in the session's workspace.
     FileNotFound: "file_not_found", 404, -32602, "File not found", before: SessionNotFound;
-    /// The path or one of its parents is a file where a directory is required, or the reverse. Or a move's destination exists.
+    /// The path or one of its parents is a file where a directory is required, or the reverse. Or a move's destination exists. Or a run and a process have both changed a file, and the later change was not committed.
     FileConflict: "file_conflict", 409, -32602, "The path conflicts with an existing file or directory", before: HeapMismatch;
     /// The `If-Match` or `If-None-Match` condition failed; nothing was written.
     FileChanged: "file_changed", 412, -32602, "The file has changed", before: HeapMismatch;

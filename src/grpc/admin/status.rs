@@ -20,7 +20,9 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) async fn node_status(services: &Services) -> Reply<NodeStatusReply> {
     let mut reply = convert::node_status(&services.cluster.status());
     let stats = services.executions.runs().stats();
-    reply.executions_running = stats.unfinished.saturating_sub(stats.queued) as u64;
+    // A drain also waits for the runs that will commit the files of background processes.
+    let sandboxes = services.executions.runs().leaving_sandboxes();
+    reply.executions_running = stats.unfinished.saturating_sub(stats.queued).max(sandboxes) as u64;
     reply.executions_queued = stats.queued as u64;
     reply.agents_running = services.agents.running_count() as u64;
     (reply.executions_finished, reply.executions_duration_us) = runs::metrics::run_totals();

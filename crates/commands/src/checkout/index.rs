@@ -90,6 +90,18 @@ impl Status {
     }
 }
 
+/// Whether a file or a directory has changed at or after `time_ns`, according to the scan that has just updated the index.
+pub(super) fn has_changed_since(children: &Children, time_ns: i128) -> bool {
+    children.values().any(|child| match child {
+        Indexed::Directory(directory) => {
+            (directory.listed).is_none_or(|status| status.changed_ns >= time_ns)
+                || has_changed_since(&directory.children, time_ns)
+        }
+        Indexed::File(file) => file.status.changed_ns >= time_ns,
+        _ => false,
+    })
+}
+
 /// Adds the target of every symbolic link that has one of `names` to `targets`.
 pub(super) fn find_symlinks<'a>(
     children: &'a Children,

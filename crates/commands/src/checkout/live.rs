@@ -1,13 +1,17 @@
 //! The checkout of a kept sandbox, whose processes change it between runs too. They are paused during every call here.
 
 use std::collections::HashSet;
+use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
+use rustix::time::{ClockId, clock_gettime};
 
-use super::index::Children;
+use super::conflicts::{CONFLICTS_MAX, Finder, Versions};
+use super::index::{Children, has_changed_since};
 use super::scan::{self, Inhabitants};
+use super::update::Updater;
 use super::{
     Changes, Checkout, CheckoutError, ENTRIES_MAX, Job, PackStore, Tree, check_cancelled, moves,
     update,
@@ -48,9 +52,37 @@ pub struct LiveCheckout {
     earlier: Option<Record>,
     /// A worker sends the same renames again after a run that was not committed.
     last_move: u64,
+    /// When the command began whose changes have not been read yet.
+    command_started_ns: Option<i128>,
 }
 
+/// Lets a scan find changes without storing them.
+struct NoPacks;
+
+impl PackStore for NoPacks {
+    fn pack_bytes_max(&self) -> usize {
+        1 << 20
+    }
+
+    fn read(&mut self, _: &str, _: usize, _: usize) -> io::Result<Bytes> {
+        Err(io::ErrorKind::NotFound.into())
+    }
+
+    fn store_prefix(&mut self, pending: &[u8]) -> io::Result<(String, usize)> {
+        Ok((String::new(), pending.len()))
+    }
+
+    fn retain(&mut self, _: &str) -> bool {
+        true
+    }
+}
+
+/// A start time before any file's, so that a scan hashes them all. Dead processes have left no list of their mappings.
+const BEFORE_ALL_FILES: i128 = i128::MIN;
+
 struct Record {
+    /// Whether the scan found anything.
+    has_changes: bool,
     token: Option<String>,
     index: Children,
     started_ns: i128,
@@ -65,6 +97,7 @@ impl LiveCheckout {
             mapped: MappedFiles::default(),
             earlier: None,
             last_move: 0,
+            command_started_ns: None,
         }
     }
 
@@ -90,6 +123,129 @@ impl LiveCheckout {
             self.mapped = earlier.mapped;
         }
         self.checkout.token.clone()
+    }
+
+    /// Records that later changes may be those of a command, which must not be committed if it is killed. Does not block.
+    pub fn begin_command(&mut self) {
+        // File times come from this clock.
+        let now = clock_gettime(ClockId::RealtimeCoarse);
+        self.command_started_ns =
+            Some(i128::from(now.tv_sec) * 1_000_000_000 + i128::from(now.tv_nsec));
+    }
+
+    /// The first few paths at which [`Self::update`] would undo the work of a process.
+    ///
+    /// # Errors
+    /// As for [`Checkout::update`] and [`Checkout::scan`].
+    pub fn conflicts(
+        &self,
+        (tree, body): (&Tree, &Bytes),
+        open: &OpenFiles,
+        packs: &mut dyn PackStore,
+        cancelled: &AtomicBool,
+    ) -> Result<Vec<String>, CheckoutError> {
+        if tree.entries.len().max(tree.moves.len()) > ENTRIES_MAX {
+            return Err(CheckoutError::TooManyFiles);
+        }
+        let checkout = &self.checkout;
+        let inhabitants = Inhabitants {
+            mapped: &[&self.mapped, &open.mapped],
+            mount_points: Some(&open.mount_points),
+        };
+        let (mut current, _) =
+            self.scan_copy(checkout.started_ns, inhabitants, &mut NoPacks, cancelled)?;
+        let mut seen = checkout.index.clone();
+        let mut conflicts = Vec::new();
+        for rename in tree.moves.iter().filter(|it| it.sequence > self.last_move) {
+            check_cancelled(cancelled)?;
+            conflicts.extend(moves::simulate(&mut seen, &mut current, rename));
+            conflicts.truncate(CONFLICTS_MAX);
+        }
+        let root = checkout.storage.open(&checkout.name)?;
+        let mut job = Job {
+            settings: &checkout.storage.settings,
+            packs,
+            cancelled,
+        };
+        let mut updater = Updater::new(&mut job, &root, (tree, body), true);
+        let mut finder = Finder {
+            updater: &mut updater,
+            path: Vec::new(),
+            conflicts,
+        };
+        let versions = Versions {
+            seen: Some(&seen),
+            current: Some(&current),
+        };
+        finder.children(Some(&root), versions, false)?;
+        Ok(finder.conflicts)
+    }
+
+    /// Scans without changing the record, and returns the index that would result.
+    fn scan_copy(
+        &self,
+        started_ns: i128,
+        inhabitants: Inhabitants<'_>,
+        packs: &mut dyn PackStore,
+        cancelled: &AtomicBool,
+    ) -> Result<(Children, Changes), CheckoutError> {
+        let checkout = &self.checkout;
+        let root = checkout.storage.open(&checkout.name)?;
+        let mut job = Job {
+            settings: &checkout.storage.settings,
+            packs,
+            cancelled,
+        };
+        let mut index = checkout.index.clone();
+        let (changes, _) = scan::scan(&mut job, &root, &mut index, started_ns, inhabitants)?;
+        Ok((index, changes))
+    }
+
+    /// Whether the dead processes may have written something that no commit has.
+    ///
+    /// # Errors
+    /// As for [`Checkout::scan`], or files have changed since the start of a command that was killed.
+    pub fn has_remains(&mut self) -> Result<bool, CheckoutError> {
+        let (index, changes) = self.scan_copy(
+            BEFORE_ALL_FILES,
+            Inhabitants::default(),
+            &mut NoPacks,
+            &AtomicBool::new(false),
+        )?;
+        if (self.command_started_ns).is_some_and(|time_ns| has_changed_since(&index, time_ns)) {
+            return Err(CheckoutError::Interrupted);
+        }
+        self.command_started_ns = None;
+        let is_unconfirmed = (self.earlier.as_ref()).is_some_and(|earlier| earlier.has_changes);
+        Ok(is_unconfirmed || !changes.tree.entries.is_empty())
+    }
+
+    /// Reads what the dead processes have changed. This can be repeated until a run has committed it.
+    ///
+    /// # Errors
+    /// As for [`Checkout::scan`].
+    pub fn read_remains(
+        &self,
+        packs: &mut dyn PackStore,
+        cancelled: &AtomicBool,
+    ) -> Result<Changes, CheckoutError> {
+        let scanned = self.scan_copy(BEFORE_ALL_FILES, Inhabitants::default(), packs, cancelled);
+        Ok(scanned?.1)
+    }
+
+    /// Prepares the checkout of dead processes for a command, whose scan then reads their changes too.
+    ///
+    /// # Errors
+    /// As for [`Checkout::update`].
+    pub fn reopen(
+        self,
+        packs: &mut dyn PackStore,
+        cancelled: &AtomicBool,
+    ) -> Result<Checkout, CheckoutError> {
+        let mut checkout =
+            (self.checkout).update(&Tree::default(), &Bytes::new(), packs, cancelled)?;
+        checkout.started_ns = BEFORE_ALL_FILES;
+        Ok(checkout)
     }
 
     /// Writes committed changes. They replace what processes have written to the same files, and nothing else.
@@ -142,6 +298,7 @@ impl LiveCheckout {
     ) -> Result<(Self, Changes), CheckoutError> {
         let checkout = &mut self.checkout;
         self.earlier = may_be_discarded.then(|| Record {
+            has_changes: false,
             token: checkout.token.clone(),
             index: checkout.index.clone(),
             started_ns: checkout.started_ns,
@@ -168,6 +325,10 @@ impl LiveCheckout {
         checkout.started_ns = root.clock_ns()?;
         checkout.token = Some(checkout.storage.unique_name());
         self.mapped = open.mapped;
+        self.command_started_ns = None;
+        if let Some(earlier) = &mut self.earlier {
+            earlier.has_changes = !changes.tree.entries.is_empty();
+        }
         Ok((self, changes))
     }
 

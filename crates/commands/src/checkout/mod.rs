@@ -4,15 +4,18 @@
 //! * `cache`: the idle checkouts of a node; `storage`: their directory; `tree`: the format that worker and node exchange.
 //! * `update`: from the workspace to a checkout; `scan`: back again; `revert`: after a killed command.
 //! * `live`: the checkout of a sandbox whose processes keep running; `moves`: renames in it.
+//! * `conflicts`: files that a run and those processes have both changed; `overlap`: the same for two commands.
 //! * `index`: the node's record of a checkout; `directory`: file operations that follow no link.
 //! * `contents`: reading and hashing files; `pack_writer`: storing them.
 
 mod cache;
+mod conflicts;
 mod contents;
 mod directory;
 mod index;
 mod live;
 mod moves;
+mod overlap;
 mod pack_writer;
 mod revert;
 mod scan;
@@ -33,10 +36,13 @@ pub use self::cache::{CheckoutKey, Checkouts};
 pub use self::contents::PackStore;
 use self::index::Children;
 pub use self::live::{LiveCheckout, MappedFiles, OpenFiles};
+pub use self::overlap::ChangedNames;
 use self::scan::Inhabitants;
 use self::storage::Storage;
 pub use self::storage::delete_leftovers;
-pub use self::tree::{DEPTH_MAX, ENTRIES_MAX, Entry, EntryKind, Extent, FileEntry, Move, Tree};
+pub use self::tree::{
+    DEPTH_MAX, ENTRIES_MAX, Entry, EntryKind, Extent, FileEntry, Move, Replaced, Tree,
+};
 
 /// The name of the directory in a checkout that commands see as `/workspace`.
 const WORKSPACE: &str = "workspace";
@@ -88,6 +94,20 @@ pub enum CheckoutError {
         /// The limit of the file system.
         bytes_max: usize,
     },
+    /// A workspace holds only names that are text.
+    #[error(
+        "{path:?} cannot be stored, because its {part} is not valid UTF-8; use a name in UTF-8, or create the file in \
+         /dev/shm"
+    )]
+    NotUtf8 {
+        /// The path, with replacement characters.
+        path: String,
+        /// `name`, or `target` for a symbolic link.
+        part: &'static str,
+    },
+    /// The files of a killed command cannot be told from those of other processes.
+    #[error("files have changed during a command that was killed")]
+    Interrupted,
     /// The files are too large.
     #[error("the files exceed the workspace limit of {} MiB (--workspace-mb)", bytes_max >> 20)]
     TooLarge {
@@ -110,7 +130,9 @@ pub enum CheckoutError {
 pub struct Changes {
     /// The changed entries and their ancestors.
     pub tree: Tree,
-    /// The first few files that a workspace cannot hold, each with the reason. They have been deleted.
+    /// What the entries have replaced. Any other entry is a new name.
+    pub replaced: Vec<Replaced>,
+    /// The first few pipes, sockets and devices, which a workspace cannot hold. They have been deleted.
     pub omitted: Vec<String>,
     /// The number of such files.
     pub omitted_count: usize,

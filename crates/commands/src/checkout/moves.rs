@@ -6,6 +6,7 @@ use std::io;
 
 use rustix::fs::FileType;
 
+use super::conflicts::{Versions, guest_path};
 use super::directory::Directory;
 use super::index::{Children, Indexed, IndexedDirectory};
 use super::tree::{DEPTH_MAX, Move};
@@ -20,14 +21,7 @@ pub(super) fn apply(
     let (Some(from), Some(to)) = (split(&rename.from, index), split(&rename.to, index)) else {
         return Ok(());
     };
-    let is_known = indexed_children(index, &from.parents, false)
-        .and_then(|children| children.get(from.name))
-        .is_some_and(|known| {
-            let levels = DEPTH_MAX.saturating_sub(to.parents.len());
-            !matches!(known, Indexed::Cache)
-                && (to.parents.len() <= from.parents.len() || fits(known, levels))
-        });
-    if !is_known {
+    if !can_move(index, &from, &to) {
         return Ok(());
     }
     // The source stays open longest, because dropping a directory restores the mode that it had when it was opened.
@@ -43,13 +37,51 @@ pub(super) fn apply(
         return Ok(());
     };
     if source.rename(from.name, &target, to.name).is_ok() {
-        let moved = indexed_children(index, &from.parents, false)
-            .and_then(|children| children.remove(from.name));
-        if let Some((moved, children)) = moved.zip(indexed_children(index, &to.parents, true)) {
-            children.insert(to.name.to_owned(), moved);
-        }
+        move_in(index, &from, &to);
     }
     Ok(())
+}
+
+/// Renames only in two indexes: the one that the run has seen, and the current one. Returns the destination if a process
+/// has written there.
+pub(super) fn simulate(
+    seen: &mut Children,
+    current: &mut Children,
+    rename: &Move,
+) -> Option<String> {
+    let (from, to) = split(&rename.from, seen).zip(split(&rename.to, seen))?;
+    if !can_move(seen, &from, &to) {
+        return None;
+    }
+    let versions = Versions {
+        seen: indexed_children(seen, &to.parents, false).map(|children| &*children),
+        current: indexed_children(current, &to.parents, false).map(|children| &*children),
+    };
+    let is_taken = (versions.current).is_some_and(|children| children.contains_key(to.name));
+    let is_conflict = is_taken && versions.differ(to.name);
+    move_in(seen, &from, &to);
+    if can_move(current, &from, &to) {
+        move_in(current, &from, &to);
+    }
+    is_conflict.then(|| guest_path(&[to.parents.as_slice(), &[to.name]].concat()))
+}
+
+fn can_move(index: &mut Children, from: &SplitPath<'_>, to: &SplitPath<'_>) -> bool {
+    indexed_children(index, &from.parents, false)
+        .and_then(|children| children.get(from.name))
+        .is_some_and(|known| {
+            let levels = DEPTH_MAX.saturating_sub(to.parents.len());
+            !matches!(known, Indexed::Cache)
+                && (to.parents.len() <= from.parents.len() || fits(known, levels))
+        })
+}
+
+fn move_in(index: &mut Children, from: &SplitPath<'_>, to: &SplitPath<'_>) {
+    let moved = indexed_children(index, &from.parents, false)
+        .and_then(|children| children.remove(from.name));
+    if let Some((moved, children)) = moved.zip(indexed_children(index, &to.parents, true)) {
+        children.insert(to.name.to_owned(), moved);
+    }
 }
 
 /// Whether at most `levels` lie below `known`. Renames could otherwise nest the index deeper than the stack allows.

@@ -11,7 +11,9 @@ use super::directory::Directory;
 use super::index::{Children, Indexed, IndexedDirectory, IndexedFile, Status};
 use super::live::MappedFiles;
 use super::pack_writer::{Location, PackWriter};
-use super::tree::{DEPTH_MAX, ENTRIES_MAX, Entry, EntryKind, FILE_BYTES_MAX, FileEntry, Tree};
+use super::tree::{
+    DEPTH_MAX, ENTRIES_MAX, Entry, EntryKind, FILE_BYTES_MAX, FileEntry, Replaced, Tree,
+};
 use super::{Changes, CheckoutError, DOWNLOADS, HOME, Job};
 
 /// Maximum number of omitted files that are named.
@@ -111,6 +113,27 @@ impl Scanner<'_, '_> {
         depth: usize,
         known: &mut Indexed,
     ) -> Result<(), CheckoutError> {
+        let entry = self.changes.tree.entries.len();
+        let earlier = match known {
+            Indexed::Absent | Indexed::Cache => None,
+            Indexed::Directory(directory) => Some((directory.mode, 0)),
+            Indexed::File(file) => Some((None, file.status.size)),
+            Indexed::Symlink { .. } => Some((None, 0)),
+        };
+        self.compare(parent, name, depth, known)?;
+        if let Some((mode, size)) = earlier.filter(|_| self.changes.tree.entries.len() > entry) {
+            self.changes.replaced.push(Replaced { entry, mode, size });
+        }
+        Ok(())
+    }
+
+    fn compare(
+        &mut self,
+        parent: &Directory,
+        name: &str,
+        depth: usize,
+        known: &mut Indexed,
+    ) -> Result<(), CheckoutError> {
         self.job.check_cancelled()?;
         let is_tracked = !matches!(known, Indexed::Absent | Indexed::Cache);
         let Some(status) = parent.status(name)? else {
@@ -155,15 +178,11 @@ impl Scanner<'_, '_> {
                     };
                     self.push(name, depth, EntryKind::Symlink { target });
                 }
-                Err(_) => {
-                    parent.remove(name)?;
-                    self.omit(name, "its target is not UTF-8");
-                    self.forget(name, depth, known);
-                }
+                Err(_) => return Err(self.not_utf8(name, "target")),
             },
             _ => {
                 parent.remove(name)?;
-                self.omit(name, "it is a pipe, a socket or a device");
+                self.omit(name);
                 self.forget(name, depth, known);
             }
         }
@@ -184,7 +203,7 @@ impl Scanner<'_, '_> {
         let listed = indexed.listed.replace(status);
         if !listed.is_some_and(|listed| status.is_unchanged_since(&listed, self.started_ns)) {
             let names = directory.names(ENTRIES_MAX + 1)?;
-            self.add_names(&directory, names, &mut indexed.children)?;
+            self.add_names(names, &mut indexed.children)?;
         }
         let skipped_before = self.skipped_count;
         for (name, child) in &mut indexed.children {
@@ -244,6 +263,11 @@ impl Scanner<'_, '_> {
                         self.link_groups.get(&file.status.inode).cloned()
                         && !self.linked_paths.contains(&format!("{}/{name}", self.path))
                     {
+                        self.changes.replaced.push(Replaced {
+                            entry: self.changes.tree.entries.len(),
+                            mode: None,
+                            size: file.status.size,
+                        });
                         *file = indexed;
                         self.push(name, depth, EntryKind::HardLink { group });
                     }
@@ -253,29 +277,22 @@ impl Scanner<'_, '_> {
         }
     }
 
-    fn add_names(
-        &mut self,
-        directory: &Directory,
-        names: Vec<CString>,
-        children: &mut Children,
-    ) -> Result<(), CheckoutError> {
+    fn add_names(&self, names: Vec<CString>, children: &mut Children) -> Result<(), CheckoutError> {
         if names.len() > ENTRIES_MAX {
             return Err(CheckoutError::TooManyFiles);
         }
         for name in names {
-            match name.into_string() {
-                Ok(name) => {
-                    children.entry(name).or_default();
-                }
-                Err(error) => {
-                    let name = error.into_cstring();
-                    self.count_entry()?;
-                    directory.remove(&name)?;
-                    self.omit(&name.to_string_lossy(), "its name is not UTF-8");
-                }
-            }
+            let name = name
+                .into_string()
+                .map_err(|error| self.not_utf8(&error.into_cstring().to_string_lossy(), "name"))?;
+            children.entry(name).or_default();
         }
         Ok(())
+    }
+
+    fn not_utf8(&self, name: &str, part: &'static str) -> CheckoutError {
+        let path = format!("{}/{name}", self.path);
+        CheckoutError::NotUtf8 { path, part }
     }
 
     /// Records a file that is new or whose status has changed. Its contents are stored only if they differ.
@@ -452,11 +469,13 @@ impl Scanner<'_, '_> {
         }
     }
 
-    fn omit(&mut self, name: &str, reason: &str) {
+    fn omit(&mut self, name: &str) {
         self.changes.omitted_count += 1;
         if self.changes.omitted.len() < NAMED_OMISSIONS_MAX {
             let path = format!("{}/{name}", self.path);
-            self.changes.omitted.push(format!("{path:?} ({reason})"));
+            self.changes
+                .omitted
+                .push(format!("{path:?} (it is a pipe, a socket or a device)"));
         }
     }
 

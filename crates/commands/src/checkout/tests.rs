@@ -282,7 +282,7 @@ fn stores_hard_links_once_and_never_writes_through_them() {
 }
 
 #[test]
-fn omits_special_files_and_names_that_are_not_utf8() {
+fn omits_special_files() {
     let mut fixture = Fixture::outside_fuse();
     let (checkout, workspace) = fixture.checkout(vec![file(1, "pipe")]);
     let make = |name, kind| {
@@ -300,16 +300,13 @@ fn omits_special_files_and_names_that_are_not_utf8() {
         std::os::fd::AsRawFd::as_raw_fd(&short_path)
     ))
     .unwrap();
-    let invalid = OsStr::from_bytes(b"caf\xe9");
-    fs::create_dir_all(workspace.join(invalid).join("inner")).unwrap();
-    symlink(invalid, workspace.join("link")).unwrap();
     fs::write(workspace.join("kept"), "kept").unwrap();
     let (_checkout, changes) = fixture.scan(checkout).unwrap();
     assert_eq!(names(&changes), ["kept", "pipe"]);
     assert_eq!(changes.tree.entries[2].kind, EntryKind::Removed {});
     assert_eq!(
         changes.omitted_count,
-        4 + device_count,
+        2 + device_count,
         "{:?}",
         changes.omitted
     );
@@ -317,6 +314,24 @@ fn omits_special_files_and_names_that_are_not_utf8() {
         snapshot(&workspace).into_keys().collect::<Vec<_>>(),
         ["kept"]
     );
+}
+
+#[test]
+fn a_name_that_is_not_text_fails_the_scan() {
+    let invalid = OsStr::from_bytes(b"caf\xe9");
+    for expected in ["name", "target"] {
+        let mut fixture = Fixture::new();
+        let (checkout, workspace) = fixture.checkout(Vec::new());
+        match expected {
+            "name" => fs::create_dir(workspace.join(invalid)).unwrap(),
+            _ => symlink(invalid, workspace.join("link")).unwrap(),
+        }
+        let error = fixture.scan(checkout).err();
+        assert!(
+            matches!(error, Some(CheckoutError::NotUtf8 { part, .. }) if part == expected),
+            "{error:?}"
+        );
+    }
 }
 
 #[test]

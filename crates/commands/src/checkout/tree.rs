@@ -73,6 +73,18 @@ pub enum EntryKind {
     Removed {},
 }
 
+/// What the name of an entry referred to before a command changed it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replaced {
+    /// The entry's index in its [`Tree`].
+    pub entry: usize,
+    /// The permission bits of a directory.
+    pub mode: Option<u32>,
+    /// The size of a file, and otherwise 0.
+    #[serde(skip)]
+    pub size: u64,
+}
+
 /// A regular file in a [`Tree`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileEntry {

@@ -24,7 +24,7 @@ use crate::pnpm;
 /// created from it, so that no path has to be resolved.
 const LINKS_DIRECTORY: &str = "links";
 
-struct Updater<'a, 'j> {
+pub(super) struct Updater<'a, 'j> {
     job: &'a mut Job<'j>,
     root: &'a Directory,
     entries: Peekable<slice::Iter<'a, Entry>>,
@@ -60,17 +60,7 @@ pub(super) fn update(
     if tree.entries.iter().any(|it| it.depth == 0 && !is_root(it)) {
         return Err(CheckoutError::Malformed("it has an unknown root"));
     }
-    let mut updater = Updater {
-        job,
-        root,
-        entries: tree.entries.iter().peekable(),
-        packs: tree.packs.iter().map(|pack| pack.as_str().into()).collect(),
-        body,
-        links: None,
-        link_groups: HashMap::new(),
-        outcome: UpdateOutcome::default(),
-        is_live,
-    };
+    let mut updater = Updater::new(job, root, (tree, body), is_live);
     updater.children(root, index, 0, false)?;
     if updater.entries.next().is_some() || !index.contains_key(WORKSPACE) {
         return Err(CheckoutError::Malformed("an entry has no parent directory"));
@@ -94,7 +84,53 @@ fn explain_long_name(error: CheckoutError, directory: &Directory, name: &str) ->
     }
 }
 
-impl Updater<'_, '_> {
+impl<'a, 'j> Updater<'a, 'j> {
+    pub fn new(
+        job: &'a mut Job<'j>,
+        root: &'a Directory,
+        (tree, body): (&'a Tree, &'a Bytes),
+        is_live: bool,
+    ) -> Self {
+        Self {
+            job,
+            root,
+            entries: tree.entries.iter().peekable(),
+            packs: tree.packs.iter().map(|pack| pack.as_str().into()).collect(),
+            body,
+            links: None,
+            link_groups: HashMap::new(),
+            outcome: UpdateOutcome::default(),
+            is_live,
+        }
+    }
+
+    /// The next entry, if it is at `depth`. Its name is safe to use in a directory.
+    pub fn next_entry(&mut self, depth: usize) -> Result<Option<&'a Entry>, CheckoutError> {
+        let Some(entry) = self.entries.next_if(|entry| entry.depth == depth) else {
+            return Ok(None);
+        };
+        self.job.check_cancelled()?;
+        let name = entry.name.as_str();
+        if matches!(name, "" | "." | "..") || name.contains(['/', '\0']) {
+            return Err(CheckoutError::Malformed("a name is invalid"));
+        }
+        if depth > DEPTH_MAX {
+            return Err(CheckoutError::TooDeep);
+        }
+        Ok(Some(entry))
+    }
+
+    /// Whether an update leaves the contents of the file `known` alone.
+    pub fn keeps_contents(
+        &mut self,
+        file: &FileEntry,
+        known: &IndexedFile,
+    ) -> Result<bool, CheckoutError> {
+        Ok(file.link_group.is_none()
+            && !known.status.has_other_names
+            && self.has_contents_of(file, known)?)
+    }
+
     fn children(
         &mut self,
         directory: &Directory,
@@ -103,15 +139,8 @@ impl Updater<'_, '_> {
         is_complete: bool,
     ) -> Result<(), CheckoutError> {
         let mut listed = HashSet::new();
-        while let Some(entry) = self.entries.next_if(|entry| entry.depth == depth) {
-            self.job.check_cancelled()?;
+        while let Some(entry) = self.next_entry(depth)? {
             let name = entry.name.as_str();
-            if matches!(name, "" | "." | "..") || name.contains(['/', '\0']) {
-                return Err(CheckoutError::Malformed("a name is invalid"));
-            }
-            if depth > DEPTH_MAX {
-                return Err(CheckoutError::TooDeep);
-            }
             listed.insert(name);
             let known = index.remove(name).unwrap_or_default();
             let updated = self
@@ -180,9 +209,7 @@ impl Updater<'_, '_> {
                 Ok(Indexed::Directory(indexed))
             }
             (EntryKind::File(file), Indexed::File(mut known))
-                if file.link_group.is_none()
-                    && !known.status.has_other_names
-                    && self.has_contents_of(file, &known)? =>
+                if self.keeps_contents(file, &known)? =>
             {
                 known.location = self.location(file);
                 let is_file = |status: Status| status.kind == FileType::RegularFile;

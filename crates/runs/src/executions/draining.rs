@@ -30,13 +30,15 @@ impl Executions {
         self.relays.token()
     }
 
-    /// Waits up to `timeout` for this node's executions, and for the runs that it has forwarded. Returns how many local
-    /// executions had to be cancelled.
+    /// Waits up to `timeout` for this node's executions, and for the runs that it has forwarded. Then commits the files
+    /// of background processes. Returns how many local executions had to be cancelled.
     #[boxed]
     pub async fn drained(&self, timeout: Duration) -> usize {
         self.relays.close();
         let relayed = tokio::time::timeout(timeout, self.relays.wait());
-        tokio::join!(self.runs.drained(timeout), relayed).0
+        let (cancelled, _) = tokio::join!(self.runs.drained(timeout), relayed);
+        self.runs.await_background_files().await;
+        cancelled
     }
 
     /// Claims a session even from a live node. A drained node first finishes its accepted runs.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::erased::{self, boxed};
-use common::caller::RequestId;
+use common::caller::{Owner, RequestId};
 use common::fair_semaphore::FairPermit;
 use sessions::{SessionLock, StatefulRun, Target};
 use stored_data::quotas::MeteredRun;
@@ -140,6 +140,7 @@ impl Runs {
             grant: grant.as_deref(),
         };
         let mut context = RunContext::new(inner, &scope, limits, routing.elapsed)?;
+        context.commands.commit_files_of(routing.commits_files_of);
         let key = match &request.idempotency_key {
             Some(key) => Some(key::of(
                 key,
@@ -174,7 +175,7 @@ impl Runs {
             if redirectable.is_some_and(|key| self.redirects().contains(&key)) {
                 return Err(inner.admission.reject());
             }
-            self.admit(&request, lock, expected)
+            self.admit(&request, routing, lock, expected)
         };
         let inserted = inner.registry.insert(key, admit, |admitted, order, key| {
             let (summary, meter) = (RequestSummary::of(&request), Arc::clone(&admitted.meter));
@@ -214,15 +215,19 @@ impl Runs {
     fn admit(
         &self,
         request: &ExecutionRequest,
+        routing: RoutingState,
         lock: Option<SessionLock>,
         expected: Option<ExpectedRun>,
     ) -> Result<Reservation, Error> {
         let inner = &self.inner;
-        if inner.draining() {
-            return Err(Error::Draining);
-        }
+        let meter = match routing.commits_files_of {
+            // A drain or a quota may be the reason why the processes have ended.
+            Some(_) => inner.quotas.meter(&Owner::default()),
+            None if inner.draining() => return Err(Error::Draining),
+            None => inner.quotas.begin(&request.owner)?,
+        };
         Ok(Reservation {
-            meter: Arc::new(inner.quotas.begin(&request.owner)?),
+            meter: Arc::new(meter),
             request_bytes: self.hold_request(request)?,
             first_wait: match lock {
                 Some(lock) => FirstWait::SessionLock(lock, expected),

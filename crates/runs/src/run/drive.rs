@@ -105,6 +105,7 @@ impl FinishGuard {
         let mut warnings = Vec::new();
         let is_paused = matches!(&ended, Outcome::Done(done) if done.paused.is_some());
         if let Outcome::Done(done) = &ended {
+            self.record.context.commands.require_no_conflict()?;
             // An older engine has run nothing, and a commit would put the code into the session's history.
             if limits.is_python && !done.supports_python {
                 return Err(sessions::PythonError::OldEngine.into());

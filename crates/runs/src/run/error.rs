@@ -146,6 +146,15 @@ pub enum Error {
     /// A `bash` run is not possible.
     #[error(transparent)]
     Commands(#[from] CommandsError),
+    /// The run and the session's kept processes have changed the same files.
+    #[error(
+        "the run changed {paths}, which a background process has locked or has changed during the run. Nothing of the \
+         run was committed. Stop the process first, or change the file with a `bash` run, which shares its files"
+    )]
+    FileConflict {
+        /// The first few paths, as a quoted list.
+        paths: std::sync::Arc<str>,
+    },
     /// The access of the request's stdio client cannot be applied.
     #[error(transparent)]
     Grant(#[from] crate::client_grants::GrantError),
@@ -261,6 +270,7 @@ impl CallerError for Error {
             Self::CodeTooLarge { .. } => ErrorCode::CodeTooLarge,
             Self::LimitTooLarge { .. } => ErrorCode::LimitTooLarge,
             Self::NotClient => ErrorCode::Forbidden,
+            Self::FileConflict { .. } => ErrorCode::FileConflict,
             Self::Draining => ErrorCode::Draining,
             Self::Unavailable { .. }
             | Self::MarkerNotCommitted { .. }

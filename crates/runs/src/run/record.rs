@@ -112,6 +112,12 @@ impl From<StoredReply> for ExecutionEnd {
 
 impl From<Error> for ExecutionEnd {
     fn from(error: Error) -> Self {
+        // The code has run, so its caller needs its output and calls.
+        if let Error::FileConflict { .. } = error {
+            let mut reply = outcome::not_run(&error);
+            reply.status = Status::Failed;
+            return reply.into();
+        }
         Self {
             not_run: Some(error.clone()),
             ..outcome::not_run(&error).into()

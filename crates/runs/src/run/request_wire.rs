@@ -136,6 +136,7 @@ impl RequestWire {
             is_handed_over: self.is_handed_over,
             requires_marker: self.requires_marker,
             replaces_marker: None,
+            commits_files_of: None,
             elapsed: self.routing_time,
         };
         (request, routing)

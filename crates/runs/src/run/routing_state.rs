@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use sessions::SessionId;
+
 use super::ExecutionId;
 
 /// What routing and earlier attempts have established about a request. A new request has the default state.
@@ -16,6 +18,8 @@ pub struct RoutingState {
     pub requires_marker: bool,
     /// The execution whose marker this run may replace. The node that runs the code decides this, so it is never sent.
     pub replaces_marker: Option<ExecutionId>,
+    /// Set for the node's own run that commits the files of that session's background processes. It is never sent.
+    pub commits_files_of: Option<SessionId>,
     /// The time that it took to find the run's node.
     pub elapsed: Duration,
 }

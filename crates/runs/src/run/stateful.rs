@@ -41,7 +41,9 @@ pub(super) async fn run_stateful(
         },
     };
     let mut move_notice = None;
-    if let Some(session) = lock.moving_session() {
+    if let Some(session) = lock.moving_session()
+        && !record.context.commands.is_for_remains()
+    {
         let prepare = engine_move::prepare(&guard, lock.sessions(), session);
         match record.cancel.run_until_cancelled(prepare).await {
             Some(Ok(notice)) => move_notice = notice,
@@ -181,6 +183,10 @@ async fn commit_run(
     };
     reply.warnings.extend(overtaking_warning);
     record.attach_console_streams(&mut reply);
+    if record.context.commands.is_needless() {
+        attempt.discard();
+        return Ok(reply.into());
+    }
 
     record.context.phases.enter(Phase::Commit);
     let (packs, _references) = workspace.store_packs(&record.owner).await?;

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::checkout::{Changes, Checkout, CheckoutKey, Tree};
+use commands::checkout::{ChangedNames, Changes, Checkout, CheckoutKey, Tree};
 use commands::{BeforeConnect, CommandSpec, RunningCommand, SpawnError};
-use common::caller::Owner;
+use common::caller::{Identity, Owner};
 use egress::{CallContext, CallLogEntry};
 use futures::FutureExt as _;
 use serde_json::json;
@@ -15,7 +15,7 @@ use sessions::SessionId;
 
 use super::access_monitor::AccessMonitor;
 use super::journal::JournalPosition;
-use super::kept::{EndCause, Hold, KeptProcess, Publication};
+use super::kept::{Ending, Hold, Kept, KeptProcess, Publication};
 use super::options::{ScriptOptions, ScriptRun};
 use super::packs::with_packs;
 use super::process::Process;
@@ -38,6 +38,7 @@ pub(super) struct LiveCommands {
     pub admission: Arc<Admission>,
     pub memory: supervisor::memory_budget::MemoryBudget,
     pub owner: Owner,
+    pub identity: Identity,
     /// The session that the run belongs to, if any.
     pub session: Option<SessionId>,
     /// The session that a durable program started in, whose options still apply after a step.
@@ -68,6 +69,12 @@ pub(super) struct LiveState {
     /// The session's kept sandbox, while this run has it.
     pub hold: Option<Hold>,
     pub publication: Option<Publication>,
+    /// The paths that the run and the kept processes have both changed.
+    pub conflicts: Vec<String>,
+    /// Set if the node has started the run to commit the files of that session's dead processes.
+    pub commits_files_of: Option<SessionId>,
+    /// The sandbox whose last files the run has read.
+    pub collected: Option<Arc<Kept>>,
     /// The kept processes at the end of the script.
     pub processes: Vec<KeptProcess>,
 }
@@ -110,6 +117,8 @@ struct Running {
     slot: Option<RunSlot>,
     log_entry: Arc<CallLogEntry>,
     position: JournalPosition,
+    /// The changes of the commands that have ended since this one started.
+    overlapping: ChangedNames,
 }
 
 impl LiveCommands {
@@ -145,14 +154,16 @@ impl LiveCommands {
                     _ => self.open(id, command, is_sync, purpose, &checkouts).await?,
                 };
                 let opened = Opened {
-                    lost_names: lost.as_ref().map(EndCause::take_names).unwrap_or_default(),
-                    lost: lost.map(|cause| cause.to_string()),
+                    lost_names: (lost.as_ref().map(|it| it.cause.take_names())).unwrap_or_default(),
+                    notice: lost.as_ref().and_then(Ending::notice),
+                    // An engine of 0.7.0 reads only this.
+                    lost: lost.map(|it| it.notice().unwrap_or_else(|| it.cause.to_string())),
                     ..opened
                 };
                 return Ok(reply_with(&opened, Bytes::new()));
             }
             Request::Publish { base, tree } => {
-                let checkout = self.publish(base, (tree, body), workspace);
+                let checkout = Box::pin(self.publish(base, (tree, body), workspace)).await;
                 return Ok(reply_with(&json!({ "checkout": checkout }), Bytes::new()));
             }
             Request::RejectKeptFiles { cause } => self.reject_kept_files(&cause),
@@ -253,6 +264,7 @@ impl LiveCommands {
         state.reserved = None;
         state.hold = None;
         state.publication = None;
+        state.collected = None;
         if let Some(key @ CheckoutKey::Run(_)) = state.key.take() {
             self.node.checkouts.retire(key);
         }
@@ -267,11 +279,15 @@ impl LiveCommands {
         purpose: Purpose,
         tokens: &[String],
         workspace: &Arc<Workspace>,
-    ) -> Result<Opened, Option<EndCause>> {
+    ) -> Result<Opened, Option<Ending>> {
         {
             let mut state = self.state();
             // An honest worker asks once, before anything else runs. A second request would wait for the first.
-            if purpose == Purpose::Program || state.has_opened_script || state.hold.is_some() {
+            if purpose == Purpose::Program
+                || state.has_opened_script
+                || state.hold.is_some()
+                || state.publication.is_some()
+            {
                 return Err(None);
             }
             state.has_opened_script = purpose == Purpose::Script;
@@ -452,6 +468,7 @@ impl LiveCommands {
                 slot: reserved.slot,
                 log_entry: Arc::clone(log_entry),
                 position,
+                overlapping: ChangedNames::default(),
             };
             state.running.insert(id, running);
             Ok(None)
@@ -462,14 +479,21 @@ impl LiveCommands {
                 "the node's disk is nearly full, so it starts no commands",
             ));
         }
-        let Some(checkout) = reserved.checkout else {
-            let joined = self.start_joined(command, (tree, body), workspace, calls, log_entry);
-            return register(joined.await?, None);
+        let checkout = match reserved.checkout {
+            Some(checkout) => {
+                with_packs(workspace, false, move |packs, cancelled| {
+                    checkout.update(&tree, &body, packs, cancelled)
+                })
+                .await?
+            }
+            None => match Box::pin(self.reopen_remains((tree, body), workspace)).await? {
+                Ok(checkout) => checkout,
+                Err(changes) => {
+                    let joined = self.start_joined(command, changes, workspace, calls, log_entry);
+                    return register(Box::pin(joined).await?, None);
+                }
+            },
         };
-        let checkout = with_packs(workspace, false, move |packs, cancelled| {
-            checkout.update(&tree, &body, packs, cancelled)
-        })
-        .await?;
         if self.node.config().has_writable_mount() {
             let recorded = calls.before_side_effect(log_entry).await;
             recorded
@@ -631,14 +655,29 @@ impl LiveCommands {
         let discarded = running.process.discarded_paths().await;
         // After a step, the files that the command started with may be deleted, and a trim may free their packs.
         let may_retain = running.started_in.ptr_eq(&Arc::downgrade(workspace));
-        let (checkout, changes) = with_packs(workspace, may_retain, move |packs, cancelled| {
+        let (checkout, mut changes) = with_packs(workspace, may_retain, move |packs, cancelled| {
             checkout.scan(packs, cancelled)
         })
         .await?;
+        let entry_count = changes.tree.entries.len();
+        if !running.overlapping.is_empty() {
+            let conflicts = changes.reconcile(&running.overlapping);
+            if !conflicts.is_empty() {
+                return Err(CommandFailure::conflict(&conflicts));
+            }
+        }
+        for other in self.state().running.values_mut() {
+            other.overlapping.add(&changes.tree);
+        }
         self.warn_of_files(&changes, &discarded);
-        let token = checkout.token().map(str::to_owned);
-        self.node.checkouts.release(running.key, checkout);
+        let mut token = None;
+        // A checkout with a dropped change matches no state of the worker.
+        if changes.tree.entries.len() == entry_count {
+            token = checkout.token().map(str::to_owned);
+            self.node.checkouts.release(running.key, checkout);
+        }
         Ok(CommandEnd {
+            replaced: (!running.is_sync && entry_count > 0).then_some(changes.replaced),
             changes: Some(changes.tree).filter(|tree| !tree.entries.is_empty()),
             checkout: token,
             ..end
@@ -665,7 +704,7 @@ impl LiveCommands {
     ) {
         if let Some(hold) = self.state().hold.take_if(|_| checkout.is_none()) {
             // It records the cause before it kills the processes.
-            drop(hold);
+            hold.interrupt();
         }
         process.kill();
         let Some(checkout) = checkout else {

@@ -26,10 +26,11 @@ use std::time::Duration;
 
 use base::erased::spawn_blocking;
 use bytes::Bytes;
+use common::caller::Identity;
 use egress::{CallContext, StoredJournal};
 use serde::Serialize;
 use serde_json::json;
-use sessions::{Scope, SessionLock};
+use sessions::{Scope, SessionId, SessionLock};
 use supervisor::{BlockingResult as Reply, CallHandler, WorkerSender};
 use worker_protocol::BlockingCall;
 
@@ -49,7 +50,7 @@ use self::wake::WakeCalls;
 pub use self::warnings::discarded_warning;
 use super::context::CallMode;
 use super::runs::Inner;
-use super::{RunScope, Status, StoredReply};
+use super::{Error, RunScope, Status, StoredReply};
 use crate::workspace::Workspace;
 
 /// The commands of one execution. They outlive a slice of a durable program. Cheap to clone.
@@ -89,6 +90,11 @@ impl RunCommands {
                     admission: Arc::clone(&node.admission),
                     memory: node.memory.clone(),
                     owner: run.request.owner.clone(),
+                    identity: Identity {
+                        principal: run.request.principal.clone(),
+                        owner: run.request.owner.clone(),
+                        role: run.request.role(),
+                    },
                     session: match run.lock.map(SessionLock::scope) {
                         Some(Scope::Session(id)) => Some(id),
                         Some(Scope::Heap(_)) | None => None,
@@ -175,6 +181,36 @@ impl RunCommands {
     pub fn require_options_support(&self) -> Result<(), CommandsError> {
         self.live()
             .map_or(Ok(()), LiveCommands::require_options_support)
+    }
+
+    /// Fails if committing the run would undo what the session's kept processes have done during it.
+    pub fn require_no_conflict(&self) -> Result<(), Error> {
+        let conflicts = self
+            .live()
+            .map(|commands| commands.state().conflicts.clone());
+        match conflicts.filter(|paths| !paths.is_empty()) {
+            Some(paths) => Err(Error::FileConflict {
+                paths: warnings::path_list(&paths).into(),
+            }),
+            None => Ok(()),
+        }
+    }
+
+    /// Makes this the node's own run, which commits the files of that session's dead processes.
+    pub fn commit_files_of(&self, session: Option<SessionId>) {
+        if let Some(commands) = self.live() {
+            commands.state().commits_files_of = session;
+        }
+    }
+
+    /// Whether this is such a run.
+    pub fn is_for_remains(&self) -> bool {
+        self.live().is_some_and(LiveCommands::is_for_remains)
+    }
+
+    /// Whether this is such a run, and has found nothing to commit.
+    pub fn is_needless(&self) -> bool {
+        self.is_for_remains() && (self.live()).is_some_and(|live| live.state().collected.is_none())
     }
 
     /// Moves the separate streams of a `bash` run into its reply, and frees its input. Later calls do nothing.

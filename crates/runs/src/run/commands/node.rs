@@ -12,12 +12,13 @@ use cluster::proto::AgentRecord;
 use commands::checkout::{Checkout, CheckoutKey, CheckoutSettings, Checkouts};
 use commands::{ExtraMount, Sandbox};
 use common::config::{CommandsConfig, ProjectAccess, WorkspaceConfig};
-use sessions::SessionId;
+use sessions::{SessionId, Sessions};
 use stored_data::quotas::Quotas;
 
 use super::CommandsError;
 use super::kept::{EndCause, KeptSandboxes};
 use super::protocol::CommandFailure;
+use crate::run::runs::Inner;
 use crate::run::{Error, ExecutionRequest, FeatureProvider, RunFeatures, RunScope, Runs};
 use crate::workspace::Workspaces;
 
@@ -47,6 +48,8 @@ pub struct Commands {
     pub(super) has_agent_finished: OnceLock<fn(&AgentRecord) -> bool>,
     pub(super) quotas: Quotas,
     pub(super) cluster: Option<Cluster>,
+    pub(super) sessions: Option<Sessions>,
+    pub(super) runs: Weak<Inner>,
     /// The host directory of the `projects` mount.
     projects: Option<PathBuf>,
     last_run: AtomicU64,
@@ -58,7 +61,12 @@ impl Runs {
     ///
     /// # Errors
     /// The directory cannot be created or listed.
-    pub fn enable_commands(&self, sandbox: Sandbox, directory: PathBuf) -> io::Result<()> {
+    pub fn enable_commands(
+        &self,
+        sandbox: Sandbox,
+        directory: PathBuf,
+        sessions: Option<Sessions>,
+    ) -> io::Result<()> {
         let (inner, config) = (&self.inner, sandbox.config());
         let settings = CheckoutSettings {
             caches: config.caches.clone(),
@@ -76,6 +84,8 @@ impl Runs {
             has_agent_finished: OnceLock::new(),
             quotas: inner.quotas.clone(),
             cluster: inner.cluster.clone(),
+            sessions,
+            runs: Arc::downgrade(inner),
             projects: projects.map(|mount| mount.directory.clone()),
             last_run: AtomicU64::new(0),
             sandbox,
@@ -121,7 +131,7 @@ impl Commands {
 
     /// Ends all kept processes, deletes the idle checkouts and waits until they are gone.
     pub async fn delete_checkouts(&self) {
-        self.end_kept(|_| true, EndCause::NodeLeft).await;
+        self.end_kept(|_| true, EndCause::Unknown).await;
         self.checkouts.clear().await;
     }
 
@@ -138,8 +148,7 @@ impl Commands {
                     .is_none()
             {
                 self.checkouts.retire(key);
-                self.end_kept(|kept| kept == key, EndCause::SessionChanged)
-                    .await;
+                self.end_kept(|kept| kept == key, EndCause::Deleted).await;
             }
         }
         self.checkouts.finish_deletions().await

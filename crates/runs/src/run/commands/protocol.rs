@@ -2,7 +2,7 @@
 //! journals store the replies, so serialized names must not change.
 
 use bytes::Bytes;
-use commands::checkout::{CheckoutError, Tree};
+use commands::checkout::{CheckoutError, Replaced, Tree};
 use common::error_code::{CallerError, ErrorCode};
 use serde::{Deserialize, Serialize};
 
@@ -109,6 +109,8 @@ pub(super) struct Opened {
     pub is_kept: bool,
     /// Why the sandbox that the worker knows has ended.
     pub lost: Option<String>,
+    /// Replaces `lost` if its files are not lost, and also says where they are.
+    pub notice: Option<String>,
     /// Its processes, if a reset may have made the worker forget them.
     pub lost_names: Vec<String>,
 }
@@ -136,9 +138,18 @@ pub(super) struct CommandEnd {
     /// Set if the checkout is that of a kept sandbox, which continues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub processes: Option<Vec<KeptProcess>>,
-    /// Why the kept sandbox has ended without its files being read.
+    /// Why the kept sandbox has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost: Option<String>,
+    /// As in [`Opened`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice: Option<String>,
+    /// Nobody sees this run's warnings, so the next run must report the end of the sandbox.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unreported: bool,
+    /// Set if the code has continued during the command, so that the worker must look for conflicts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced: Option<Vec<Replaced>>,
 }
 
 impl CommandEnd {
@@ -180,6 +191,16 @@ impl CommandFailure {
         Self::new(error.code().as_str(), error)
     }
 
+    /// `conflicts.js` in the worker writes a similar message.
+    pub fn conflict(paths: &[String]) -> Self {
+        let message = format!(
+            "another command changed {} while this one ran, so this one changed no files; let one writer finish before \
+             the next starts",
+            super::warnings::path_list(paths)
+        );
+        Self::new(ErrorCode::FileConflict.as_str(), message)
+    }
+
     /// The failure for an unknown id. A durable program has one after it has moved to another node.
     pub fn lost() -> Self {
         let message = "the command was interrupted because its task moved to another node; it changed no files";
@@ -194,9 +215,11 @@ impl From<CheckoutError> for CommandFailure {
             | CheckoutError::TooDeep
             | CheckoutError::LongName { .. }
             | CheckoutError::TooLarge { .. } => Self::limit(error),
-            CheckoutError::Malformed(_) | CheckoutError::Cancelled | CheckoutError::Io(_) => {
-                Self::new("EIO", error)
-            }
+            CheckoutError::NotUtf8 { .. } => Self::new("EILSEQ", error),
+            CheckoutError::Malformed(_)
+            | CheckoutError::Interrupted
+            | CheckoutError::Cancelled
+            | CheckoutError::Io(_) => Self::new("EIO", error),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use commands::checkout::Changes;
 
-use super::kept::{EndCause, KeptProcess, distinct_names};
+use super::kept::{KeptProcess, distinct_names};
 use crate::diff::quoted_path;
 
 const WARNINGS_MAX: usize = 8;
@@ -33,6 +33,16 @@ impl CommandWarnings {
         }
     }
 
+    pub fn add_overwritten_files(&mut self, paths: &[String]) {
+        if !paths.is_empty() {
+            self.add(format!(
+                "background processes have changed or locked {}, but the session already had a newer version, which \
+                 has replaced theirs",
+                path_list(paths)
+            ));
+        }
+    }
+
     pub fn add(&mut self, warning: String) {
         if self.0.len() < WARNINGS_MAX && !self.0.contains(&warning) {
             self.0.push(warning);
@@ -56,21 +66,10 @@ pub(super) fn server_advice(port: u16, may_keep: bool) -> String {
 }
 
 /// The warning about kept processes that have been ended. `kept.js` in the worker writes the same one.
-pub(super) fn lost_processes(
-    processes: &[KeptProcess],
-    cause: &EndCause,
-    persists_tmp: bool,
-) -> String {
-    let names = distinct_names(processes);
-    let temporary = if persists_tmp {
-        ""
-    } else {
-        ", as are /tmp and the home directory"
-    };
+pub(super) fn ended_processes(processes: &[KeptProcess], notice: &str) -> String {
     format!(
-        "the session's background processes ({}) were ended, because {cause}. What they wrote since the last run is \
-         lost{temporary}, and nothing was restarted",
-        names.join(", ")
+        "the session's background processes ({}) were ended, because {notice}, and nothing was restarted",
+        distinct_names(processes).join(", ")
     )
 }
 
@@ -85,7 +84,7 @@ pub fn discarded_warning(paths: &[String]) -> Option<String> {
     })
 }
 
-fn path_list(paths: &[String]) -> String {
+pub(super) fn path_list(paths: &[String]) -> String {
     let quoted: Vec<_> = paths.iter().map(|path| quoted_path(path)).collect();
     quoted.join(", ")
 }

@@ -134,6 +134,7 @@ pub(super) fn over_quota(error: &QuotaError) -> StoredReply {
 pub(super) fn not_run(error: &Error) -> StoredReply {
     let name = match error {
         Error::CalledOut { .. } => super::reply::NOT_COMMITTED,
+        Error::FileConflict { .. } => "FileConflict",
         _ => NOT_RUN,
     };
     failed(

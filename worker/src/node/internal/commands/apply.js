@@ -111,7 +111,7 @@ const updateFile = (node, file, packs) => {
 };
 
 /**
- * Applies the changes. Returns false if some were skipped because the code removed their files in the meantime.
+ * Applies the changes. Returns false if some were skipped because their files no longer exist.
  * @param {import("./describe").Tree} changes
  * @throws {{ code: string, message: string }} if the workspace has no room for them, in which case it is unchanged
  */

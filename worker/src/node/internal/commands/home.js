@@ -1,4 +1,4 @@
-// The home directory of commands, `/home/user`. It is in the session's tree only with the option `persist_tmp`.
+// The home directory of commands, `/home/user`. The first command creates it, unless `persist_tmp` is false.
 
 const { makeDirectory } = require("internal:workspace/nodes");
 const { root } = require("internal:workspace/paths");

@@ -12,8 +12,8 @@ const UNKNOWN_CAUSE = "processes do not survive a fork, an export, a reset, a re
 
 /** The names of the processes, until a `bash` run has reported their loss. @type {string[] | undefined} */
 let names;
-/** Why they were lost, if another run has found that out. @type {string | undefined} */
-let knownCause;
+/** Why they ended and what became of their files, if another run has found that out. @type {string | undefined} */
+let knownNotice;
 /**
  * The workspace versions that the sandbox's files may correspond to, by the node's token. There are two after a run
  * has published changes, because the node writes those only once the run is committed.
@@ -33,7 +33,7 @@ exports.options = { persistsTmp: false };
 exports.keep = (processes, token, version) => {
   // Processes that have exited can still have written something that is lost with the sandbox.
   if (processes.length > 0 || names === undefined) names = [...new Set(processes.map(({ name }) => name))];
-  knownCause = undefined;
+  knownNotice = undefined;
   states.clear();
   moves.reset();
   if (token !== null) states.set(token, version);
@@ -43,29 +43,35 @@ exports.keep = (processes, token, version) => {
 /** Records that the sandbox has ended with all its files read. */
 const forget = () => {
   names = undefined;
-  knownCause = undefined;
+  knownNotice = undefined;
   states.clear();
   moves.reset();
   shared[internal.KEPT_PROCESSES] = 0;
 };
 exports.forget = forget;
 
+/** Records the end of the sandbox in a run whose warnings nobody sees. The next run reports it. @param {string} notice */
+exports.postpone = (notice) => {
+  knownNotice = notice;
+  states.clear();
+  moves.reset();
+};
+
 /**
  * Warns that the processes are gone, if there were any. A run other than a script leaves the warning for the next
  * script too, because the reply to an upload may reach nobody. `warnings.rs` in the node writes the same text.
- * @param {string | null | undefined} cause
+ * @param {{ lost?: string | null, notice?: string | null, lost_names?: string[] }} ending as in `Opened` of the node's
+ *   `protocol.rs`; it has the names because a reset can lead to a heap that predates the processes
  * @param {boolean} isScript
- * @param {string[]} [namesAtReset] from the node, because a reset can lead to a heap that predates the processes
  */
-exports.lose = (cause, isScript, namesAtReset) => {
-  const lost = namesAtReset?.length ? namesAtReset : names;
-  const reason = knownCause ?? cause ?? UNKNOWN_CAUSE;
+exports.lose = (ending, isScript) => {
+  const lost = ending.lost_names?.length ? ending.lost_names : names;
   if (lost === undefined) return;
-  const subject = `the session's background processes (${lost.join(", ")})`;
   const temporary = exports.options.persistsTmp ? "" : ", as are /tmp and the home directory";
-  host.warn(`${subject} were ended, because ${reason}. What they wrote since the last run is lost${temporary}, and nothing was restarted`);
+  const notice = knownNotice ?? ending.notice ?? `${ending.lost ?? UNKNOWN_CAUSE}. Anything that they wrote since the last run is lost${temporary}`;
+  host.warn(`the session's background processes (${lost.join(", ")}) were ended, because ${notice}, and nothing was restarted`);
   forget();
   if (isScript) return;
   names = lost;
-  knownCause = reason;
+  knownNotice = notice;
 };

@@ -4,6 +4,7 @@
 const { COMMAND, ask } = require("internal:ask");
 const activity = require("internal:commands/activity");
 const { apply } = require("internal:commands/apply");
+const { requireNoConflict } = require("internal:commands/conflicts");
 const { currentVersion, describe, isCurrent } = require("internal:commands/describe");
 const kept = require("internal:commands/kept");
 const { cwd } = require("internal:cwd");
@@ -117,7 +118,7 @@ exports.RemoteCommand = class {
     if (opened.is_busy) return undefined;
     this.#isJoined = opened.is_kept === true;
     if (purpose !== "program" && !opened.is_replay) {
-      if (!this.#isJoined) kept.lose(opened.lost, isCommand, opened.lost_names);
+      if (!this.#isJoined) kept.lose(opened, isCommand);
       if (!this.#isJoined && !isCommand) return { end: undefined };
       kept.options.persistsTmp = opened.persist_tmp === true;
     }
@@ -170,6 +171,7 @@ exports.RemoteCommand = class {
     if (end === null) return undefined;
     const wasCurrent = isCurrent(this.#version);
     try {
+      if (end.replaced !== undefined && !wasCurrent) requireNoConflict(end.changes.entries, end.replaced, this.#version);
       const isExact = end.changes === null || apply(end.changes);
       // If the workspace changed while the command ran, the checkout still lacks those changes.
       const version = wasCurrent ? currentVersion() : this.#version;
@@ -178,18 +180,19 @@ exports.RemoteCommand = class {
     } catch (error) {
       const failed = exports.failure(error);
       if (end.processes !== undefined) ask(COMMAND, { reject_kept_files: { cause: failed.error?.message } });
-      this.#endKept(`their files could not be stored: ${failed.error?.message}`);
+      this.#endKept({ lost: `their files could not be stored: ${failed.error?.message}` });
       return failed;
     }
-    if (end.processes === undefined) this.#endKept(end.code === null ? (end.lost ?? "a command could not start") : undefined);
+    if (end.is_unreported === true) kept.postpone(end.notice);
+    else if (end.processes === undefined) this.#endKept(end.code === null ? { lost: "a command could not start", ...end } : undefined);
     const isKept = this.#isJoined || end.processes !== undefined;
     return { code: end.code, signal: end.signal, error: end.failure ?? undefined, isKept };
   }
 
-  /** @param {string | undefined} cause `undefined` if the processes had all exited, and their files were read */
-  #endKept(cause) {
+  /** @param {{ lost: string, notice?: string } | undefined} ending `undefined` if the processes had all exited, and their files were read */
+  #endKept(ending) {
     if (this.#purpose === "program") return;
-    if (cause === undefined) kept.forget();
-    else kept.lose(cause, this.#purpose === "script");
+    if (ending === undefined) kept.forget();
+    else kept.lose(ending, this.#purpose === "script");
   }
 };

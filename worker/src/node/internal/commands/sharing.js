@@ -19,7 +19,7 @@ exports.refresh = () => {
     new RemoteCommand({ file: "", args: [], purpose: "refresh" }).start(true);
   } catch {
     // This node runs no commands, or a replay has found that the processes were gone.
-    kept.lose(undefined, false);
+    kept.lose({}, false);
   }
   written.skip();
 };

@@ -13,20 +13,20 @@ use sessions::SessionId;
 use stored_data::quotas::MeteredRun;
 use tokio::sync::OwnedMutexGuard;
 
-use super::{EndCause, Kept, KeptProcess, SandboxAccess, locked};
+use super::{EndCause, Ending, Fate, Kept, KeptProcess, SandboxAccess, locked};
 use crate::run::StoredReply;
 use crate::run::commands::live::LiveCommands;
 use crate::run::commands::packs::with_packs;
 use crate::run::commands::protocol::{CommandEnd, CommandFailure, CommandLine};
-use crate::run::commands::warnings::lost_processes;
+use crate::run::commands::warnings::ended_processes;
 use crate::workspace::Workspace;
 
 /// A run's exclusive use of a kept sandbox. Dropping it ends a sandbox whose state no commit describes.
 pub(in crate::run::commands) struct Hold {
     pub(super) kept: Arc<Kept>,
     pub(super) files: OwnedMutexGuard<Option<LiveCheckout>>,
-    /// From the end of a command until its commit.
-    pause: Option<Pause>,
+    /// From the end of a command or run until its commit.
+    pub(super) pause: Option<Pause>,
     has_uncommitted_command: bool,
 }
 
@@ -42,20 +42,29 @@ impl Drop for Hold {
 
 impl Hold {
     /// Waits for the sandbox, whose previous command may still be committing. Returns the token of the state to
-    /// continue from, or ends the sandbox if the worker knows none.
+    /// continue from, or ends the sandbox if the worker knows none. One that has ended is held for its remains.
     pub(super) async fn acquire(
         kept: Arc<Kept>,
         tokens: &[String],
-    ) -> Result<(Self, String), EndCause> {
+    ) -> Result<(Self, String), Ending> {
         let mut files = Arc::clone(&kept.files).lock_owned().await;
         let token = files.as_mut().and_then(|files| files.select(tokens));
-        match token.filter(|_| !kept.sandbox.is_ending()) {
-            Some(token) => Ok((Self::new(kept, files), token)),
-            None => {
-                kept.end(EndCause::Unknown);
-                Err(kept.ended().await)
+        match (token, kept.sandbox.is_ending()) {
+            (Some(token), false) => Ok((Self::new(kept, files), token)),
+            (Some(token), true) => Ok((Self::new(kept, files).with_remains().await?, token)),
+            (None, is_ending) => {
+                if !is_ending {
+                    kept.end(EndCause::Unknown);
+                }
+                Err(kept.ending().await)
             }
         }
+    }
+
+    /// Ends the sandbox with a command that has not exited. The files stay if none has changed since it began.
+    pub(in crate::run::commands) fn interrupt(mut self) {
+        self.has_uncommitted_command = false;
+        self.kept.end(EndCause::Interrupted);
     }
 
     pub(super) fn new(kept: Arc<Kept>, files: OwnedMutexGuard<Option<LiveCheckout>>) -> Self {
@@ -78,11 +87,20 @@ impl Hold {
         paused.map_err(|error| self.fail(error.into()))
     }
 
-    fn take_files(&mut self) -> Result<LiveCheckout, CommandFailure> {
+    /// Like [`Self::pause`], for processes that may have been killed.
+    pub(super) async fn quiesce(&self) -> Result<Option<Pause>, CommandFailure> {
+        if self.kept.sandbox.is_ending() {
+            self.kept.sandbox.wait().await;
+            return Ok(None);
+        }
+        self.pause().await.map(Some)
+    }
+
+    pub(super) fn take_files(&mut self) -> Result<LiveCheckout, CommandFailure> {
         self.files.take().ok_or_else(CommandFailure::lost)
     }
 
-    /// Writes committed changes while the processes are paused.
+    /// Writes committed changes. The caller has paused the processes.
     pub(super) async fn update(
         &mut self,
         (tree, body): (Tree, Bytes),
@@ -92,7 +110,6 @@ impl Hold {
         if tree.entries.is_empty() && token.is_none() {
             return Ok(());
         }
-        let _pause = self.pause().await?;
         let files = self.take_files()?;
         let updated = with_packs(workspace, false, move |packs, cancelled| {
             files.update((&tree, &body), token, packs, cancelled)
@@ -146,30 +163,33 @@ impl Hold {
 
 impl LiveCommands {
     /// Takes the session's sandbox for a script, and returns the token of its files. If the script cannot join it, it
-    /// has ended when this returns.
+    /// has ended when this returns, and the script gets only its files.
     pub(in crate::run::commands) async fn join(
         &self,
         command: &CommandLine,
         tokens: &[String],
         workspace: &Arc<Workspace>,
-    ) -> Result<String, EndCause> {
-        let (hold, token) = self.hold(tokens).await?;
-        let files = hold.files.as_ref().ok_or(EndCause::Unknown)?;
-        let spec = self
-            .spec(command.clone(), files.checkout(), workspace)
-            .await;
-        if !spec.is_ok_and(|spec| SandboxAccess::of(&self.owner, &spec) == hold.kept.access) {
-            hold.kept.end(EndCause::OtherAccess);
-            return Err(hold.kept.ended().await);
+    ) -> Result<String, Ending> {
+        let (mut hold, token) = self.hold(tokens).await?;
+        if !hold.kept.sandbox.is_ending() {
+            let files = hold.files.as_ref().ok_or(EndCause::Unknown)?;
+            let spec = self
+                .spec(command.clone(), files.checkout(), workspace)
+                .await;
+            if !spec.is_ok_and(|spec| SandboxAccess::of(&self.owner, &spec) == hold.kept.access) {
+                hold.kept.pause_and_end(EndCause::OtherAccess).await;
+                hold = hold.with_remains().await?;
+            }
         }
         self.state().hold = Some(hold);
         Ok(token)
     }
 
-    pub(super) async fn hold(&self, tokens: &[String]) -> Result<(Hold, String), EndCause> {
-        let session = self.session.ok_or(EndCause::Unknown)?;
+    pub(super) async fn hold(&self, tokens: &[String]) -> Result<(Hold, String), Ending> {
+        let session = self.session.or(self.state().commits_files_of);
+        let session = session.ok_or(EndCause::Unknown)?;
         let Some(kept) = self.node.checked_kept(&session).await else {
-            return Err(self.node.kept.cause(&session));
+            return Err(self.node.kept.ending(&session));
         };
         Hold::acquire(kept, tokens).await
     }
@@ -183,7 +203,8 @@ impl LiveCommands {
         workspace: &Workspace,
     ) -> Result<RunningCommand, SpawnError> {
         let tenure = self.node.tenure(&session).await;
-        let files = LiveCheckout::new(checkout);
+        let mut files = LiveCheckout::new(checkout);
+        files.begin_command();
         let meter = Arc::new(self.node.quotas.meter(&self.owner));
         let before_connect = Arc::new(Mutex::new(spec.before_connect.take()));
         let sandbox_spec = CommandSpec {
@@ -197,6 +218,8 @@ impl LiveCommands {
             session,
             key,
             tenure: tenure.unwrap_or_default(),
+            heap: Mutex::default(),
+            starter: self.identity.clone(),
             access: SandboxAccess::of(&self.owner, &spec),
             projects: workspace.projects.clone(),
             sandbox: self
@@ -210,7 +233,9 @@ impl LiveCommands {
             last_used: Mutex::new(Instant::now()),
             agent_id: Mutex::default(),
             processes: Mutex::default(),
+            eviction: OnceLock::new(),
             end_cause: OnceLock::new(),
+            fate: OnceLock::new(),
         });
         let files = Arc::clone(&kept.files).lock_owned().await;
         let mut hold = Hold::new(Arc::clone(&kept), files);
@@ -233,7 +258,8 @@ impl LiveCommands {
     ) -> Result<RunningCommand, CommandFailure> {
         let mut hold = self.state().hold.take().ok_or_else(CommandFailure::lost)?;
         hold.has_uncommitted_command = true;
-        hold.update(changes, None, workspace).await?;
+        hold.files.iter_mut().for_each(LiveCheckout::begin_command);
+        let hold = self.catch_up(hold, changes, workspace).await?;
         let files = hold.files.as_ref().ok_or_else(CommandFailure::lost)?;
         let spec = self.spec(command, files.checkout(), workspace).await?;
         let mut spec = self.with_run(spec, calls, log_entry);
@@ -355,6 +381,7 @@ impl LiveCommands {
         let mut state = self.state();
         state.processes.clear();
         state.hold = None;
+        state.collected = None;
     }
 
     /// Lets the processes continue, now that the run is committed.
@@ -365,6 +392,11 @@ impl LiveCommands {
             let kept = Arc::clone(&hold.kept);
             drop(hold);
             self.node.evict_kept(&kept);
+        }
+        // A run on a heap commits them for a fork, which is yet to be created.
+        let collected = self.state().collected.take();
+        if let Some(kept) = collected.filter(|_| self.session.is_some()) {
+            kept.settle(Fate::Committed);
         }
         self.apply_publication().await;
     }
@@ -387,9 +419,10 @@ impl LiveCommands {
         let processes = locked(&hold.kept.processes);
         if !processes.is_empty() {
             let cause = hold.kept.end_cause.get().unwrap_or(&EndCause::Uncommitted);
-            reply
-                .warnings
-                .push(lost_processes(&processes, cause, hold.persists_tmp()));
+            let notice = format!(
+                "{cause}. If any file has changed during this command, what they wrote since the last run is lost"
+            );
+            reply.warnings.push(ended_processes(&processes, &notice));
         }
     }
 }

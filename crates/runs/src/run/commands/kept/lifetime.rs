@@ -9,13 +9,15 @@ use cluster::proto::{AgentRecord, SessionRecord};
 use commands::checkout::CheckoutKey;
 use commands::{Exit, LimitExceeded};
 use common::caller::Owner;
-use sessions::SessionId;
+use sessions::{HeapId, SessionId};
 use stored_data::quotas::QuotaError;
 
-use super::{Kept, distinct_names, locked};
+use super::{Fate, Kept, distinct_names, locked};
 use crate::run::commands::Commands;
 
-const CHECK_PERIOD: Duration = Duration::from_millis(200);
+pub(super) const CHECK_PERIOD: Duration = Duration::from_millis(200);
+/// How long paused processes stay paused after they have been killed.
+const DEATH_WAIT: Duration = Duration::from_secs(1);
 /// For how many checks an agent must have finished. This node's state may not show yet that it has continued.
 const FINISHED_CHECKS_MIN: u32 = 4;
 
@@ -28,6 +30,8 @@ pub(in crate::run::commands) enum EndCause {
     Unknown,
     #[error("a command was killed, timed out or could not be committed")]
     Uncommitted,
+    #[error("a command timed out or was cancelled")]
+    Interrupted,
     #[error("this command has another `allow_net`, owner or mounts than the one that started them")]
     OtherAccess,
     #[error(
@@ -44,20 +48,41 @@ pub(in crate::run::commands) enum EndCause {
     Quota(QuotaError),
     #[error("their files could not be stored: {0}")]
     Files(String),
-    #[error("the session was reset or migrated")]
+    #[error("the session was reset")]
     Reset {
         /// The processes, until a run has been told of them.
         unreported: Arc<Mutex<Vec<String>>>,
     },
-    #[error("the session was deleted, or moved to another node or owner")]
-    SessionChanged,
-    #[error("their node was drained or stopped, or lost contact with its cluster")]
+    #[error("the session was deleted")]
+    Deleted,
+    #[error("the session was migrated, or moved to another node")]
+    Displaced,
+    #[error("the session was transferred to another owner")]
+    Transferred,
+    #[error("their node was drained or stopped")]
+    Drained,
+    #[error("their node lost contact with its cluster")]
     NodeLeft,
     #[error("their agent had finished")]
     AgentFinished,
 }
 
 impl EndCause {
+    /// Whether what the processes have written is still to be committed.
+    pub(super) fn keeps_files(&self) -> bool {
+        !matches!(
+            self,
+            Self::Unknown | Self::Uncommitted | Self::Files(_) | Self::Reset { .. } | Self::Deleted
+        )
+    }
+
+    fn waits_for_command(&self) -> bool {
+        matches!(
+            self,
+            Self::Idle { .. } | Self::Evicted { .. } | Self::Drained | Self::AgentFinished
+        )
+    }
+
     /// The processes that a reset has ended, for the first run that asks.
     pub fn take_names(&self) -> Vec<String> {
         match self {
@@ -69,12 +94,13 @@ impl EndCause {
 
 /// What must stay the same for a session to keep its processes. Its fence does not qualify, because the end of a
 /// durable program changes that too.
-#[derive(Default, PartialEq, Eq)]
+#[derive(Default)]
 pub(super) struct Tenure {
     owner: String,
     node: u64,
     incarnation: u64,
     reset_ms: u64,
+    engine_id: Vec<u8>,
 }
 
 impl Tenure {
@@ -84,6 +110,7 @@ impl Tenure {
             node: record.owner_node,
             incarnation: record.owner_incarnation,
             reset_ms: record.reset_ms,
+            engine_id: record.engine_id.clone(),
         }
     }
 }
@@ -91,10 +118,34 @@ impl Tenure {
 impl Kept {
     /// Kills the processes. The first cause counts.
     pub(in crate::run::commands) fn end(&self, cause: EndCause) {
+        if !cause.keeps_files() {
+            self.settle(Fate::Lost);
+        }
         if !self.sandbox.is_ending() {
             self.end_cause.get_or_init(|| cause);
         }
         self.sandbox.kill();
+    }
+
+    /// Like [`Self::end`], but leaves the files as of one moment. The caller holds their lock.
+    pub(super) async fn pause_and_end(&self, cause: EndCause) {
+        let pause = match self.sandbox.is_ending() {
+            true => None,
+            false => self.sandbox.pause().await.ok(),
+        };
+        self.end(cause);
+        drop(tokio::time::timeout(DEATH_WAIT, self.sandbox.wait()).await);
+        drop(pause);
+    }
+
+    /// Ends the sandbox, unless a command is using it and the cause can wait.
+    async fn stop(&self, cause: EndCause) {
+        let files = self.files.try_lock();
+        if files.is_ok() && cause.keeps_files() {
+            self.pause_and_end(cause).await;
+        } else if !cause.waits_for_command() {
+            self.end(cause);
+        }
     }
 
     /// Waits until all processes are dead, and returns why.
@@ -105,7 +156,7 @@ impl Kept {
         }
     }
 
-    /// Charges and checks the sandbox until it ends, and then deletes its checkout.
+    /// Charges and checks the sandbox until it ends. Then commits its files, and deletes its checkout.
     pub(super) async fn watch(self: Arc<Self>, node: Weak<Commands>) {
         let mut finished_checks = 0;
         let cause = loop {
@@ -120,34 +171,44 @@ impl Kept {
                 Some(EndCause::AgentFinished) if finished_checks < FINISHED_CHECKS_MIN => {
                     finished_checks += 1
                 }
-                Some(cause) => self.end(cause),
+                Some(cause) => self.stop(cause).await,
                 None => finished_checks = 0,
             }
         };
         self.meter.report_cpu_time(self.sandbox.cpu_time());
         tracing::debug!(session = %self.session, %cause, "a kept sandbox has ended");
+        Arc::clone(&self).commit_remains(Weak::clone(&node)).await;
         // A write through a mapping leaves no trace, so the checkout cannot be reverted.
         self.files.lock().await.take();
+        let ending = self.ending().await;
         if let Some(node) = node.upgrade() {
-            node.kept.remove(&self, cause);
+            node.kept.remove(&self, ending);
         }
     }
 
-    async fn check_tenure(&self, node: &Commands) -> Option<EndCause> {
+    pub(super) async fn check_tenure(&self, node: &Commands) -> Option<EndCause> {
         let record = node
             .cluster
             .as_ref()?
             .state()
             .session(&self.session.0)
             .await;
-        let Some(tenure) = record.ok()?.as_ref().map(Tenure::of) else {
-            return Some(EndCause::SessionChanged);
+        let Some(record) = record.ok()? else {
+            return Some(EndCause::Deleted);
         };
-        if tenure.reset_ms != self.tenure.reset_ms {
+        let (tenure, own) = (Tenure::of(&record), &self.tenure);
+        if tenure.reset_ms != own.reset_ms {
+            if tenure.engine_id != own.engine_id {
+                return Some(EndCause::Displaced);
+            }
             let unreported = Arc::new(distinct_names(&locked(&self.processes)).into());
             return Some(EndCause::Reset { unreported });
         }
-        (tenure != self.tenure).then_some(EndCause::SessionChanged)
+        if (tenure.node, tenure.incarnation) != (own.node, own.incarnation) {
+            return Some(EndCause::Displaced);
+        }
+        *locked(&self.heap) = HeapId::from_bytes(&record.heap_id);
+        (tenure.owner != own.owner).then_some(EndCause::Transferred)
     }
 
     async fn check(&self, node: &Commands) -> Option<EndCause> {
@@ -164,13 +225,13 @@ impl Kept {
         if !cluster.holds_lease() && state.known_nodes().len() > 1 {
             return Some(EndCause::NodeLeft);
         }
-        // A drain waits for a running command.
         drop(self.files.try_lock().ok()?);
-        if state
-            .known_node(cluster.node()?)
-            .is_some_and(|record| record.draining)
-        {
-            return Some(EndCause::NodeLeft);
+        if let Some(runs) = node.runs().filter(crate::run::Runs::is_leaving) {
+            // The runs that the node has accepted may need the processes.
+            return (!runs.has_run_in(self.session)).then_some(EndCause::Drained);
+        }
+        if let Some(cause) = self.eviction.get() {
+            return Some(cause.clone());
         }
         let agent_id = locked(&self.agent_id).clone();
         if let (Some(id), Some(has_finished)) = (agent_id, node.has_agent_finished.get())
@@ -189,8 +250,9 @@ impl Commands {
     /// The session's sandbox, which may be ending. It is ended here if the session has changed since its last check.
     pub(super) async fn checked_kept(&self, session: &SessionId) -> Option<Arc<Kept>> {
         let kept = self.kept.get(session)?;
-        if let Some(cause) = kept.check_tenure(self).await {
-            kept.end(cause);
+        let cause = kept.check_tenure(self).await;
+        if let Some(cause) = cause.or_else(|| kept.eviction.get().cloned()) {
+            kept.stop(cause).await;
         }
         Some(kept)
     }
@@ -211,7 +273,8 @@ impl Commands {
     pub(super) fn evict_kept(&self, newest: &Arc<Kept>) {
         let max = self.config().background_sessions;
         let mut all = self.kept.all();
-        all.retain(|kept| !kept.sandbox.is_ending() && !locked(&kept.processes).is_empty());
+        all.retain(|kept| !kept.sandbox.is_ending() && kept.eviction.get().is_none());
+        all.retain(|kept| !locked(&kept.processes).is_empty());
         while all.len() > max {
             let mut counts = HashMap::<Owner, usize>::new();
             for kept in &all {
@@ -230,7 +293,8 @@ impl Commands {
             let Some(position) = (0..all.len()).max_by_key(|position| rank(&all[*position])) else {
                 return;
             };
-            all.swap_remove(position).end(EndCause::Evicted { max });
+            let evicted = all.swap_remove(position);
+            evicted.eviction.get_or_init(|| EndCause::Evicted { max });
         }
     }
 

@@ -1,11 +1,12 @@
 //! The kept sandboxes of this node: those of the sessions whose commands have left processes behind.
 //!
-//! * `lifetime`: why and when a sandbox ends; `ports`: connections to its servers.
+//! * `lifetime`: why and when a sandbox ends; `remains`: the commit of its files; `ports`: connections to its servers.
 //! * `joining`: a `bash` run in a sandbox; `sharing`: the files of every other run in its session.
 
 mod joining;
 mod lifetime;
 mod ports;
+mod remains;
 mod sharing;
 
 use std::collections::HashMap;
@@ -16,12 +17,12 @@ use std::time::Instant;
 
 use commands::checkout::{CheckoutKey, LiveCheckout};
 use commands::{BeforeConnect, CommandSpec, ExtraMount, KeptSandbox, ProcessInfo};
-use common::caller::Owner;
+use common::caller::{Identity, Owner};
 use common::config::ProjectAccess;
 use lru::LruCache;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sessions::SessionId;
+use sessions::{HeapId, SessionId};
 use stored_data::quotas::MeteredRun;
 use utoipa::ToSchema;
 
@@ -29,6 +30,8 @@ pub(super) use self::joining::Hold;
 pub(super) use self::lifetime::EndCause;
 use self::lifetime::Tenure;
 pub use self::ports::{PortConnection, PortError};
+pub(super) use self::remains::Ending;
+use self::remains::Fate;
 pub(super) use self::sharing::Publication;
 
 /// Maximum processes in a reply.
@@ -52,7 +55,7 @@ pub(super) struct KeptSandboxes(Mutex<Registry>);
 
 struct Registry {
     by_session: HashMap<SessionId, Arc<Kept>>,
-    causes: LruCache<SessionId, EndCause>,
+    causes: LruCache<SessionId, Ending>,
 }
 
 /// One session's sandbox.
@@ -60,6 +63,10 @@ pub(super) struct Kept {
     session: SessionId,
     key: CheckoutKey,
     tenure: Tenure,
+    /// The session's last head during that tenure.
+    heap: Mutex<Option<HeapId>>,
+    /// The caller whose command started it.
+    starter: Identity,
     access: SandboxAccess,
     /// The projects that its processes can read.
     projects: ProjectAccess,
@@ -75,7 +82,11 @@ pub(super) struct Kept {
     agent_id: Mutex<Option<String>>,
     /// The processes as of the last run.
     processes: Mutex<Vec<KeptProcess>>,
+    /// Set if it must end as soon as no command uses it.
+    eviction: OnceLock<EndCause>,
     end_cause: OnceLock<EndCause>,
+    /// Unset while its files may still be committed.
+    fate: OnceLock<Fate>,
 }
 
 /// What is fixed when a sandbox starts. A run joins only a sandbox that it would have started alike.
@@ -135,19 +146,19 @@ impl KeptSandboxes {
     }
 
     /// Removes a sandbox that has ended, unless another has replaced it.
-    fn remove(&self, kept: &Arc<Kept>, cause: EndCause) {
+    fn remove(&self, kept: &Arc<Kept>, ending: Ending) {
         let mut registry = locked(&self.0);
         let current = registry.by_session.get(&kept.session);
         if current.is_some_and(|current| Arc::ptr_eq(current, kept)) {
             registry.by_session.remove(&kept.session);
-            registry.causes.put(kept.session, cause);
+            registry.causes.put(kept.session, ending);
         }
     }
 
     /// Why the session's last sandbox on this node has ended.
-    fn cause(&self, session: &SessionId) -> EndCause {
-        let cause = locked(&self.0).causes.peek(session).cloned();
-        cause.unwrap_or(EndCause::Unknown)
+    fn ending(&self, session: &SessionId) -> Ending {
+        let ending = locked(&self.0).causes.peek(session).cloned();
+        ending.unwrap_or_else(|| EndCause::Unknown.into())
     }
 }
 

@@ -1,34 +1,77 @@
 //! Shares files between a kept sandbox and the runs that do not join it, such as JavaScript runs and uploads.
 //!
-//! Such a run reads the processes' changes at its start. Its own are written once it is committed. If that step is
-//! missed, the worker still knows the earlier state, and the next run writes them.
+//! Such a run reads the processes' changes at its start, and fails at its end if they have since changed a file that it
+//! has changed too. Its own changes are written once it is committed. If that step is missed, the worker still knows the earlier state, and the next run writes them.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use commands::checkout::Tree;
 
-use super::{EndCause, Hold, Kept};
+use super::{EndCause, Ending, Hold};
 use crate::run::commands::live::LiveCommands;
+use crate::run::commands::packs::with_packs;
 use crate::run::commands::protocol::{CommandEnd, CommandFailure};
 use crate::workspace::Workspace;
 
 /// A run's changes, which wait for its commit.
 pub(in crate::run::commands) struct Publication {
-    kept: Arc<Kept>,
-    /// The state that they are relative to, and the one that they lead to.
-    base: String,
+    /// Keeps the processes paused, so that no conflict arises after the check.
+    hold: Hold,
+    /// The state that the changes lead to.
     token: String,
     changes: (Tree, Bytes),
     workspace: Arc<Workspace>,
 }
 
+impl Hold {
+    /// Pauses the processes, and finds the paths at which `changes` would undo their work.
+    async fn check(
+        mut self,
+        changes: (Tree, Bytes),
+        workspace: &Arc<Workspace>,
+    ) -> Result<(Self, (Tree, Bytes), Vec<String>), CommandFailure> {
+        self.pause = self.quiesce().await?;
+        let kept = Arc::clone(&self.kept);
+        // The hold goes along, so that a cancellation leaves the checkout in place.
+        let checked = with_packs(workspace, false, move |packs, cancelled| {
+            let open = self.kept.sandbox.open_files();
+            let files = self.files.as_ref();
+            let found =
+                files.map(|it| it.conflicts((&changes.0, &changes.1), &open, packs, cancelled));
+            let conflicts = found.transpose()?.unwrap_or_default();
+            Ok((self, changes, conflicts))
+        });
+        checked.await.map_err(|error| {
+            kept.end(EndCause::Files(error.to_string()));
+            error.into()
+        })
+    }
+}
+
 impl LiveCommands {
+    /// Writes the changes that the processes lack, which the session has committed before theirs.
+    pub(super) async fn catch_up(
+        &self,
+        hold: Hold,
+        changes: (Tree, Bytes),
+        workspace: &Arc<Workspace>,
+    ) -> Result<Hold, CommandFailure> {
+        if changes.0.entries.is_empty() {
+            return Ok(hold);
+        }
+        let (mut hold, changes, conflicts) = hold.check(changes, workspace).await?;
+        self.state().warnings.add_overwritten_files(&conflicts);
+        hold.update(changes, None, workspace).await?;
+        hold.pause = None;
+        Ok(hold)
+    }
+
     /// Takes the session's sandbox for [`Self::refresh`], and returns the token of its files.
     pub(in crate::run::commands) async fn prepare_refresh(
         &self,
         tokens: &[String],
-    ) -> Result<String, EndCause> {
+    ) -> Result<String, Ending> {
         let (hold, token) = self.hold(tokens).await?;
         self.state().hold = Some(hold);
         Ok(token)
@@ -40,12 +83,15 @@ impl LiveCommands {
         changes: (Tree, Bytes),
         workspace: &Arc<Workspace>,
     ) -> CommandEnd {
-        let Some(mut hold) = self.state().hold.take() else {
+        let Some(hold) = self.state().hold.take() else {
             return CommandFailure::lost().into();
         };
         let kept = Arc::clone(&hold.kept);
         let refreshed = async {
-            hold.update(changes, None, workspace).await?;
+            let mut hold = self.catch_up(hold, changes, workspace).await?;
+            if kept.sandbox.is_ending() {
+                return self.collect_remains(hold, workspace).await;
+            }
             let pause = hold.pause().await?;
             let (_pause, changes) = hold.scan(pause, true, workspace).await?;
             let processes = super::listed(kept.sandbox.processes().await);
@@ -56,9 +102,7 @@ impl LiveCommands {
                 Some(processes),
             ))
         };
-        let refreshed = refreshed.await;
-        drop(hold);
-        match refreshed {
+        match Box::pin(refreshed).await {
             Ok(end) => end,
             Err(_) => {
                 kept.end(EndCause::Unknown);
@@ -70,21 +114,36 @@ impl LiveCommands {
         }
     }
 
-    /// Holds the run's changes since the state `base` until its commit. Returns the token of the resulting state.
-    pub(in crate::run::commands) fn publish(
+    /// Holds the run's changes since the state `base` until its commit. Returns the token of the resulting state. Without
+    /// one, the next run writes them.
+    pub(in crate::run::commands) async fn publish(
         &self,
         base: String,
         changes: (Tree, Bytes),
         workspace: &Arc<Workspace>,
     ) -> Option<String> {
-        let kept = self
-            .node
-            .kept
-            .get(&self.session.or(self.program_session)?)?;
+        let has_sandbox = {
+            let state = self.state();
+            state.hold.is_some() || state.publication.is_some()
+        };
+        let session = self.session.or(self.program_session)?;
+        let kept = self.node.kept.get(&session).filter(|_| !has_sandbox)?;
+        let files = Arc::clone(&kept.files).lock_owned().await;
+        let hold = Hold::new(kept, files);
+        // Any other state means that another run has overtaken this one, whose commit then is not the session's.
+        if hold.token() != Some(base) || hold.kept.fate.get().is_some() {
+            return None;
+        }
+        // A failure ends the sandbox, which the next run reports.
+        let (hold, changes, conflicts) = hold.check(changes, workspace).await.ok()?;
         let token = self.node.checkouts.new_token();
-        self.state().publication = Some(Publication {
-            kept,
-            base,
+        let mut state = self.state();
+        if !conflicts.is_empty() {
+            state.conflicts = conflicts;
+            return None;
+        }
+        state.publication = Some(Publication {
+            hold,
             token: token.clone(),
             changes,
             workspace: Arc::clone(workspace),
@@ -93,26 +152,16 @@ impl LiveCommands {
     }
 
     pub(super) async fn apply_publication(&self) {
-        let Some(publication) = self.state().publication.take() else {
-            return;
-        };
-        let kept = publication.kept;
-        // If the next run has the sandbox already, it writes the changes itself.
-        let Ok(files) = Arc::clone(&kept.files).try_lock_owned() else {
-            return;
-        };
-        let mut hold = Hold::new(kept, files);
-        // Any other state means that another run has overtaken this one, whose commit then is not the session's.
-        if hold.token() == Some(publication.base) {
+        let publication = self.state().publication.take();
+        if let Some(Publication {
+            mut hold,
+            token,
+            changes,
+            workspace,
+        }) = publication
+        {
             // A failure ends the sandbox, which the next run reports.
-            drop(
-                hold.update(
-                    publication.changes,
-                    Some(publication.token),
-                    &publication.workspace,
-                )
-                .await,
-            );
+            drop(hold.update(changes, Some(token), &workspace).await);
         }
     }
 }

@@ -149,7 +149,7 @@ pub enum Error {
     /// The run and the session's kept processes have changed the same files.
     #[error(
         "the run changed {paths}, which a background process has locked or has changed during the run. Nothing of the \
-         run was committed. Stop the process first, or change the file with a `bash` run, which shares its files"
+         run was committed"
     )]
     FileConflict {
         /// The first few paths, as a quoted list.
@@ -363,6 +363,9 @@ impl CallerError for Error {
                 "request a higher value, or omit the field to use the default"
             }
             Self::DataDirectory { .. } => "use a path in /workspace",
+            Self::FileConflict { .. } => {
+                "stop the process first, or use a `bash` run, which shares the process's files and locks"
+            }
             Self::AllowNet(_) => {
                 "list hosts in the format of `--allow-net`, such as [\"api.example.com\"], or pass [] to allow none"
             }

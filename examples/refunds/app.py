@@ -61,7 +61,7 @@ async def wait_for_decisions(js: mcp_v8.AsyncClient, requests: DeferredToolReque
 async def main() -> None:
     DATA.mkdir(exist_ok=True)
     shop = Shop(DATA / "ledger.txt")
-    async with mcp_v8.local_async(DATA / "node", while_waiting="refuse") as js:
+    async with mcp_v8.local_async(DATA / "node") as js:
         session = await js.session("support", tools=[shop.orders, mcp_v8.Tool(shop.refund, needs_approval=True)])
         agent = Agent(choose_model(), tools=[code_tool(session)], output_type=[str, DeferredToolRequests])
         while isinstance(output := await converse(agent), DeferredToolRequests):

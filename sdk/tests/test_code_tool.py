@@ -112,11 +112,12 @@ def test_parallel_calls_lose_no_update(tool):
     assert tool.session.run("count").result == 3
 
 
-def test_only_another_turn_can_overtake_waiting_code(tool):
+def test_no_turn_overtakes_waiting_code(tool):
     reply = tool.run("var receipt = await tools.pay({cents: 1})", turn="first")
-    assert "was not run" in tool.run("1", turn="first").text
-    assert not tool.run("1", turn="second").is_error
-    assert "session changed" in tool.resume(reply.task_id, {reply.approvals[0].approval_id: True}).text
+    for turn in "first", "second":
+        assert "was not run" in tool.run("1", turn=turn).text
+    assert not tool.resume(reply.task_id, {reply.approvals[0].approval_id: True}).is_error
+    assert tool.session.run("receipt").result == "paid 1"
 
 
 def test_question(js, tool):

@@ -18,7 +18,6 @@ auth: [keys]
 #   session-idle-secs = 2592000
 #   heap-ttl-secs = 86400
 #   task-ttl-secs = 86400
-#   while-waiting = "refuse"
 config: ""
 # Further files in /etc/mcp-v8, by name, such as mcp.json. Like `config`, they are in a ConfigMap, so keep secrets out.
 configFiles: {}

@@ -7,7 +7,7 @@ import { closeCalls, load, save } from "./history.ts";
 import type { Decision, Message, Part, Prompt } from "./protocol.ts";
 
 // With "refuse", no other run can discard the variables of code that waits for an approval.
-const js = await local("data/node", { while_waiting: "refuse" });
+const js = await local("data/node");
 export const session = await js.session("chat");
 
 /** Starts a turn. An uploaded file goes into the session, and the model gets only its name. */

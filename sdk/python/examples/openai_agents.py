@@ -39,7 +39,7 @@ async def code_tool(session: mcp_v8.AsyncSession, ask: Callable[[Approval], Awai
 
 
 async def main() -> None:
-    async with mcp_v8.local_async(while_waiting="refuse") as js:
+    async with mcp_v8.local_async() as js:
         session = await js.session(tools=[orders, mcp_v8.Tool(refund, needs_approval=True)])
         run_js = await code_tool(session, ask_in_terminal)
         result = Runner.run_streamed(Agent(name="Analyst", tools=[run_js]), "How much has customer c1 spent?")

@@ -79,6 +79,8 @@ class CodeTool(Handle[Mode]):
             # Every repeat gets this error, so raising it would block a stored conversation.
             if error.code == "run_interrupted":
                 return Reply(INTERRUPTED, is_error=True)
+            if error.code == "session_waiting":
+                return Reply(NOT_RUN, is_error=True)
             raise
         except InvalidRequestError as error:
             # The model can correct code that is empty or too long.

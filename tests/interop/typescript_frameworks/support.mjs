@@ -6,7 +6,7 @@ const WAIT_MS = 120_000;
 export const SVG = `'<svg xmlns="http://www.w3.org/2000/svg" width="8" height="8"></svg>'`;
 export const PAY_TWICE = "var paid = []; for (const cents of [1, 2]) paid.push(await tools.pay({cents}).catch(e => e.message)); paid";
 
-export const openNode = (directory, options) => local(directory, { while_waiting: "refuse", verify_states: false, ...options });
+export const openNode = (directory, options) => local(directory, { verify_states: false, ...options });
 
 /** The prompt for a script. A step is one program, or an array of parallel ones. */
 export const script = (steps) => JSON.stringify([steps].flat().map((step) => [step].flat()));

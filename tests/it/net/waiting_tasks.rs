@@ -60,7 +60,7 @@ async fn finish_refund(client: &Person, task: &str) -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_hold_their_session_and_overtaking_warns() {
     let mut fleet = Fleet::new();
-    fleet.add("n1", &[]);
+    fleet.add("n1", &["--while-waiting=overtake"]);
     let (shop, client) = start(fleet).await;
     let calls = [
         "sleep(1200)",
@@ -120,9 +120,7 @@ async fn calls_hold_their_session_and_overtaking_warns() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refusal_protects_a_waiting_task_on_every_node() {
-    let mut fleet = Fleet::three_nodes_unstarted();
-    fleet.add_flags(&["--while-waiting", "refuse"]);
-    let (mut shop, client) = start(fleet).await;
+    let (mut shop, client) = start(Fleet::three_nodes_unstarted()).await;
     let earlier = json!({"session": "s", "code": "paid.push(1)", "idempotency_key": "earlier"});
     let later = json!({"session": "s", "code": shop.pay("k") + "paid", "idempotency_key": "later"});
     result(&shop.exec(0, &earlier, &[]).await);
@@ -189,4 +187,32 @@ async fn refusal_protects_a_waiting_task_on_every_node() {
     })
     .await;
     assert_eq!(result(&shop.exec(1, &request("paid.length"), &[]).await), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_route_overtakes_a_waiting_task_by_default() {
+    let mut fleet = Fleet::new();
+    fleet.add("n1", &[]);
+    let (shop, client) = start(fleet).await;
+    let other = client.runs("other", "1").await;
+    let task = start_refund(&shop, &client).await;
+    for (what, body) in [
+        ("POST /api/exec", request("paid.length")),
+        ("POST /api/tasks", request("paid.length")),
+        ("PUT /api/sessions/s/files/a.json", json!(1)),
+        ("DELETE /api/sessions/s/files/a.json", Value::Null),
+        ("POST /api/sessions/s/reset", json!({"commit": 0})),
+        ("POST /api/sessions/s/reset", json!({"heap": other["heap"]})),
+    ] {
+        let refusal = client.refused(what, body).await;
+        assert_eq!(refusal, (409, "session_waiting".to_owned()), "{what}");
+    }
+    client
+        .succeeds("POST /api/sessions/s/rename", json!({"name": "renamed"}))
+        .await;
+    finish_refund(&client, &task).await;
+    assert_eq!(client.runs("renamed", "paid").await["result"], json!([17]));
+    client
+        .succeeds("POST /api/sessions/renamed/reset", json!({"commit": 0}))
+        .await;
 }

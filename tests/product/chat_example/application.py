@@ -71,7 +71,7 @@ class Application(Process):
     def query_node(self, expression: str) -> Any:
         """Evaluates an expression with `js`, a second client of the application's node."""
         script = f"""import {{ local }} from "mcp-v8-client";
-            const js = await local("data/node", {{ while_waiting: "refuse" }});
+            const js = await local("data/node");
             console.log(JSON.stringify(await {expression}));
             await js.close();"""
         return json.loads(subprocess.check_output(["node", "--eval", script], cwd=self.example, env=self.environment))

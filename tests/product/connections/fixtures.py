@@ -218,7 +218,8 @@ class SharedNode(DatabaseNode):
         for rule, keys in RULES.items():
             config += f'[net.{rule}]\nhosts = ["{self.relays[rule].entry}", "{self.web_sockets[rule].address}"]\n{keys}\n'
             config += login_table(rule.upper(), postgres_url(self.relays[rule].address))
-        super().__init__("--auth=keys", "--audit-log=audit.log", "--runs-max=32", config=config, name="the shared node")
+        flags = ["--auth=keys", "--audit-log=audit.log", "--runs-max=32", "--while-waiting=overtake"]
+        super().__init__(*flags, config=config, name="the shared node")
 
     def new_client(self, name, *flags):
         return DriverClient(self.port, self.create_key(name, *flags))

@@ -51,7 +51,7 @@ class Checklist(unittest.TestCase):
         create_certificates(self.directory)
         ca, certificate, key, backups = (str(self.directory / name) for name in ("ca.crt", "node.crt", "node.key", "backups"))
         tls = {"MCP_V8_CLUSTER_TLS_CA": ca, "MCP_V8_CLUSTER_TLS_CERT": certificate, "MCP_V8_CLUSTER_TLS_KEY": key}
-        flags = ["--auth=keys", "--quota-runs=4", "--quota-stored-mb=100", "--voters=3", "--while-waiting=refuse"]
+        flags = ["--auth=keys", "--quota-runs=4", "--quota-stored-mb=100", "--voters=3"]
         flags += [f"--tls-cert={certificate}", f"--tls-key={key}", f"--backup-dir={backups}"]
         with Cluster(PROGRAM, *flags, environment=tls, node_type=HttpsNode) as cluster:
             first = cluster.nodes[0]

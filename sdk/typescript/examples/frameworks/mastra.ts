@@ -16,7 +16,7 @@ const refund = tool({
   execute: ({ order }) => `refunded ${order}`,
 });
 
-await using js = await local(undefined, { while_waiting: "refuse" });
+await using js = await local();
 const codeTool = await (await js.session("support", { tools: { refund } })).codeTool();
 using terminal = createInterface({ input: process.stdin, output: process.stdout });
 

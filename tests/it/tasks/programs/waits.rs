@@ -207,7 +207,9 @@ async fn schedule_skips_due_time_while_previous_task_waits() {
 
 #[tokio::test]
 async fn session_adopts_task_state_unless_modified_meanwhile() {
-    let scene = ProgramFixture::single_node().await;
+    let mut fleet = Fleet::new();
+    fleet.add("n1", &["--while-waiting=overtake"]);
+    let scene = ProgramFixture::start(fleet).await;
     for (session, meanwhile, after) in [("left", None, 11), ("used", Some("n += 100"), 101)] {
         scene.exec(session, "var n = 1").await;
         let id = scene

@@ -230,7 +230,8 @@ async fn reports_bucket_errors_at_startup() {
 async fn bucket_failures_lose_no_data() {
     let (_objects, server) = s3().await;
     let directory = tempfile::tempdir().expect("a directory");
-    let node_1 = node(&server, directory.path(), &["--cache-mb-max", "1"]).await;
+    let flags = ["--cache-mb-max", "1", "--s3-durability", "period"];
+    let node_1 = node(&server, directory.path(), &flags).await;
     run(&node_1, "s", "var x = 1").await;
     // A few failed requests are retried without the caller noticing.
     server.refuse(2);
@@ -369,12 +370,12 @@ async fn exports_metrics_used_by_rules_and_dashboard() {
     }
 }
 
-/// With `--s3-durability commit`, every acknowledged write is in the bucket, without waiting for the archive period.
+/// By default, every write that a single node acknowledges is in the bucket, without waiting for the archive period.
 #[tokio::test(flavor = "multi_thread")]
 async fn commit_durability_loses_no_acknowledged_write() {
     let (_objects, server) = s3().await;
     let first = tempfile::tempdir().expect("a directory");
-    let flags = ["--s3-durability", "commit", "--s3-archive-ms", "3600000"];
+    let flags = ["--s3-archive-ms", "3600000"];
     let node_1 = node(&server, first.path(), &flags).await;
     for _ in 0..20 {
         run(&node_1, "s", "globalThis.n = (globalThis.n ?? 0) + 1").await;
@@ -416,4 +417,36 @@ async fn commit_durability_loses_no_acknowledged_write() {
     let node_2 = node(&server, second.path(), &flags).await;
     assert_eq!(result_text(&node_2, "s", "n").await, "20");
     assert_eq!(get(&node_2, "/api/tags/t").await.1["value"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn default_durability_follows_the_number_of_voters() {
+    let (_objects, server) = s3().await;
+    let mut fleet = Fleet::three_nodes_unstarted();
+    fleet.environment = server.environment().to_vec();
+    fleet.add_flags(&["--s3-bucket", BUCKET, "--s3-archive-ms", "3600000"]);
+    fleet.start_all().await;
+    let (leader, follower) = (fleet.leader().await, fleet.follower().await);
+    let put = async |value: u32| fleet.put(leader, "t", json!(value)).await.status();
+    server.hold(Some("/archive/"));
+    assert_eq!(put(1).await, StatusCode::OK);
+    server.hold(None);
+
+    let name = format!("n{}", follower + 1);
+    fleet.admin_ok(&["members", "remove", &name]).await;
+    assert_eq!(put(2).await, StatusCode::OK);
+    server.hold(Some("/archive/"));
+    let faulted = server.faulted_requests();
+    let mut write = std::pin::pin!(put(3));
+    let blocked = wait_until("the log upload to block", async || {
+        let (_, tag) = fleet.get(leader, "/api/tags/t?local=true").await;
+        tag["value"] == 3 && server.faulted_requests() > faulted
+    });
+    tokio::select! {
+        biased;
+        status = &mut write => panic!("acknowledged without the bucket: {status}"),
+        () = blocked => {}
+    }
+    server.hold(None);
+    assert_eq!(write.await, StatusCode::OK);
 }

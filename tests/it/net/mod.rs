@@ -1,5 +1,6 @@
 //! End-to-end tests of network access from scripts. They connect only to their own servers on loopback.
 
+mod allowlists;
 mod approval_rules;
 mod calls;
 mod draining;

@@ -42,7 +42,7 @@ class TestSuite(SandboxIntegrationTests):
     @classmethod
     def sandbox(cls, node):
         with mcp_v8.connect(node.url, key=node.key) as js:
-            session = js.session(persist_tmp=True)
+            session = js.session()
             # The suite runs `python`, which Debian lacks.
             session.bash('mkdir ~/bin && ln -s "$(command -v python3)" ~/bin/python && export PATH=~/bin:$PATH', check=True)
             yield Sandbox(session)
@@ -54,7 +54,7 @@ class ScriptedModel(GenericFakeChatModel):
 
 
 def test_agent_shares_files_between_code_and_commands(js):
-    session = js.session(tools=[orders], persist_tmp=True)
+    session = js.session(tools=[orders])
     calls = [
         ("run_js", {"code": "await tools.order()"}),
         ("run_js", {"code": "require('fs').writeFileSync('rows', JSON.stringify(await tools.orders({customer: 'c1'})))"}),
@@ -97,7 +97,7 @@ def test_large_result_is_offloaded(js):
     path = "/tmp/large_tool_results/call_0"
     reads = [("read_file", {"file_path": path, "offset": 30000, "limit": 1}), ("execute", {"command": f"grep -x 31234 {path}"})]
     model = scripted([("execute", {"command": "seq 1 60000"})], [*reads, ("write_file", {"file_path": "/report.md", "content": "x"})])
-    sandbox = Sandbox(js.session(persist_tmp=True))
+    sandbox = Sandbox(js.session())
     large, page, found, refused = results(create_deep_agent(model, backend=sandbox).invoke({"messages": "Go"}))
     assert len(large.content) < 2000
     assert path in large.content
@@ -109,7 +109,7 @@ def test_large_result_is_offloaded(js):
 
 
 async def test_summaries_store_the_history(js):
-    session = js.session(persist_tmp=True)
+    session = js.session()
     summaries = SummarizationMiddleware(scripted("Summary."), backend=Sandbox(session), trigger=("messages", 3), keep=("messages", 1))
     agent = create_agent(scripted("One.", "Two."), middleware=[summaries], checkpointer=InMemorySaver())
     for text in "apples", "pears", "plums":
@@ -160,7 +160,7 @@ async def test_conversations_with_equal_call_ids(js, approver, bank):
 
 
 def test_parallel_calls_do_not_overtake_waiting_code(js, approver, bank):
-    session = js.session(tools=bank.tools, persist_tmp=True)
+    session = js.session(tools=bank.tools)
     later_calls = [
         "var after = 1",
         ("execute", {"command": "touch a"}),
@@ -281,7 +281,7 @@ async def test_cancellation_stops_a_command(node, monkeypatch):
 
     monkeypatch.setattr("mcp_v8._execution.CANCEL_SECS_MAX", WAIT_SECS)
     with mcp_v8.connect(node.url, key=node.key, event_hooks={"response": [cancel]}) as js:
-        sandbox = Sandbox(js.session(persist_tmp=True))
+        sandbox = Sandbox(js.session())
         call = asyncio.create_task(sandbox.aexecute("sleep 25; touch continued"))
         with pytest.raises(asyncio.CancelledError):
             await call

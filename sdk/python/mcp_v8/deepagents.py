@@ -36,7 +36,7 @@ ERROR_NAMES: dict[int | None, str] = {
 
 
 class Sandbox(BaseSandbox, CompositeBackend):
-    """Runs an agent's commands and file operations in a session, which needs `persist_tmp=True`."""
+    """Runs an agent's commands and file operations in a session."""
 
     def __init__(self, session: Session) -> None:
         # deepagents stores large results and summarised messages in `/`, unless a CompositeBackend names another root.

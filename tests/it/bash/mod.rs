@@ -2,6 +2,7 @@
 
 mod access_warnings;
 mod checkouts;
+mod conflicts;
 mod databases;
 mod failures;
 mod kept;

@@ -178,7 +178,7 @@ const PROCESS_TURN: &str = "fs.writeFileSync('/mnt/turns/run', '');
     while (!fs.existsSync('/mnt/turns/process')) await new Promise((resolve) => setTimeout(resolve, 20));";
 
 /// A run and a process take turns through a mount, which both see at once.
-async fn start_with_turns() -> (ShellNode, tempfile::TempDir) {
+pub(super) async fn start_with_turns() -> (ShellNode, tempfile::TempDir) {
     let turns = tempfile::tempdir().expect("a directory");
     std::fs::set_permissions(turns.path(), PermissionsExt::from_mode(0o777)).expect("set the mode");
     let shell = ShellNode::start(&format!(
@@ -227,26 +227,123 @@ async fn renames_and_deletions_lose_none_of_the_processes_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_run_wins_in_its_own_files_and_only_there() {
+async fn a_run_fails_if_a_process_has_changed_its_files() {
     if !can_run_commands() {
         return;
     }
     let (shell, _turns) = start_with_turns().await;
-    let setup = "mkdir kept gone replaced; echo 0 | tee both kept/other gone/a gone/b replaced/a >/dev/null";
-    let process = "until [ -e /mnt/turns/run ]; do sleep 0.02; done; rm -r gone replaced; mkdir new
-        echo process | tee both kept/other new/process replaced fresh; touch /mnt/turns/process; sleep 600";
-    shell.keep("s", &format!("{setup}; ({process}) &")).await;
-    let code = "fs.mkdirSync('new'); fs.chmodSync('kept', 0o750);
-        for (const name of ['both', 'gone/a', 'new/run', 'fresh', 'replaced/a']) fs.writeFileSync(name, 'run\\n');";
-    shell.js("s", &format!("{code} {PROCESS_TURN}")).await;
+    let process = "while :; do until [ -e /mnt/turns/run ]; do sleep 0.02; done; rm /mnt/turns/run
+        bash /mnt/turns/script; touch /mnt/turns/process; done";
+    shell.keep("s", &format!("({process}) &")).await;
+    let setup = "rm -rf ./* /mnt/turns/process; mkdir d; echo 0 | tee a d/a >/dev/null";
+    let listing = "grep -r . | sort | xargs";
+    for (script, change, conflict, expected) in [
+        (
+            "echo p >>a",
+            "fs.appendFileSync('a', 'r')",
+            "a",
+            "a:0 a:p d/a:0",
+        ),
+        (
+            "echo p >b",
+            "fs.writeFileSync('b', 'r')",
+            "b",
+            "a:0 b:p d/a:0",
+        ),
+        ("rm -r d", "fs.writeFileSync('d/a', 'r')", "d/a", "a:0"),
+        (
+            "echo p >d/a",
+            "fs.rmSync('d', {recursive: true})",
+            "d",
+            "a:0 d/a:p",
+        ),
+        (
+            "rm -r d; echo p >d",
+            "fs.writeFileSync('d/b', 'r')",
+            "d",
+            "a:0 d:p",
+        ),
+        ("echo p >b", "fs.renameSync('a', 'b')", "b", "a:0 b:p d/a:0"),
+        (
+            "echo p >d/a",
+            "fs.renameSync('d', 'e'); fs.writeFileSync('e/a', 'r')",
+            "e/a",
+            "a:0 d/a:p",
+        ),
+        (
+            "mkdir n; echo p >n/p; echo p >a",
+            "fs.mkdirSync('n'); fs.writeFileSync('n/r', 'r')",
+            "",
+            "a:p d/a:0 n/p:p n/r:r other:r",
+        ),
+    ] {
+        shell
+            .output("s", &format!("{setup}; echo '{script}' >/mnt/turns/script"))
+            .await;
+        let code = format!(
+            "var fs = require('fs'); console.log('ran'); fs.writeFileSync('other', 'r'); {change}; {PROCESS_TURN}"
+        );
+        let reply = shell.exec(json!({"session": "s", "code": code})).await;
+        assert_eq!(reply["output"], "ran\n", "{reply}");
+        if conflict.is_empty() {
+            assert_eq!(reply["status"], "completed", "{reply}");
+        } else {
+            assert_eq!(reply["error"]["code"], "file_conflict", "{change}: {reply}");
+            let message = reply["error"]["message"].as_str().expect("a message");
+            assert!(
+                message.contains(&format!("/workspace/{conflict}")),
+                "{message}"
+            );
+        }
+        let files = shell.bash("s", listing).await;
+        assert_eq!(files["output"], format!("{expected}\n"), "{change}");
+        assert_eq!(loss(&files), None);
+    }
 
-    let listing = "grep -r . | sort; stat -c %a kept";
-    let expected = "both:run\nfresh:run\ngone/a:run\nkept/other:process\nnew/process:process\nnew/run:run\nreplaced/a:run\n750\n";
-    assert_eq!(shell.output("s", listing).await, expected);
+    // The same holds for a task that has waited in between.
     shell
-        .post("/api/sessions", json!({"name": "fork", "from": "s"}))
+        .output(
+            "s",
+            &format!("{setup}; echo 'echo p >>a' >/mnt/turns/script"),
+        )
         .await;
-    assert_eq!(shell.output("fork", listing).await, expected);
+    let code = format!(
+        "fs.appendFileSync('a', 'r'); await signal('never', {{timeout: 1}}).catch(() => {{}}); {PROCESS_TURN}"
+    );
+    let task = shell
+        .post("/api/tasks", json!({"session": "s", "code": code}))
+        .await;
+    let id = task["task_id"].as_str().expect("an id");
+    let task = shell.get(&format!("/api/tasks/{id}?wait=60")).await;
+    assert_eq!(task["report"]["error"]["code"], "file_conflict", "{task}");
+    assert_eq!(shell.output("s", listing).await, "a:0 a:p d/a:0\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_run_cannot_write_a_database_that_a_process_has_locked() {
+    if !can_run_commands() {
+        return;
+    }
+    let shell = ShellNode::start("").await;
+    shell.keep("s", PYTHON_SERVER).await;
+    let open = "db = sqlite3.connect(\"a.db\", isolation_level=None); \
+        db.executescript(\"pragma journal_mode = wal; create table t(n); insert into t values (1)\")";
+    shell.output("s", &python(open)).await;
+    let connect = "new (require('node:sqlite').DatabaseSync)";
+    let read = format!(
+        "var db = {connect}('a.db', {{readOnly: true}}), sum = db.prepare('select sum(n) n from t').get().n; db.close(); sum"
+    );
+    assert_eq!(shell.js("s", &read).await, 1);
+    let write = format!("{connect}('a.db').exec('insert into t values (10)')");
+    let reply = shell.exec(json!({"session": "s", "code": write})).await;
+    assert_eq!(reply["error"]["code"], "file_conflict", "{reply}");
+    let upload = reqwest::Client::new().put(shell.node.url("/api/sessions/s/files/a.db"));
+    let upload = upload.body("other").send().await.expect("a response");
+    assert_eq!(upload.status(), 409);
+
+    let insert = python("db.execute(\"insert into t values (1)\")");
+    shell.output("s", &insert).await;
+    assert_eq!(shell.js("s", &read).await, 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]

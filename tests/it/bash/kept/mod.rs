@@ -1,9 +1,11 @@
-//! Tests of `keep_processes`: commands that share a sandbox, its `files`, its `lifetime`, its `limits`, and `faults`.
+//! Tests of `keep_processes`: commands that share a sandbox, its `files`, its `lifetime`, its `remains`, its `limits`,
+//! and `faults`.
 
 mod faults;
 mod files;
 mod lifetime;
 mod limits;
+mod remains;
 
 use serde_json::{Value, json};
 

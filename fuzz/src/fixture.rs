@@ -97,6 +97,7 @@ fn config() -> Config {
             name: name.to_owned(),
             directory: unreachable_directory(),
             is_writable,
+            allowed: Vec::new(),
         });
     }
     let rule = |host: &str| NetRule::of(host.parse().expect("a valid host"));

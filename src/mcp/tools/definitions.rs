@@ -318,6 +318,7 @@ mod tests {
             name: name.clone(),
             directory: "/srv".into(),
             is_writable: true,
+            allowed: Vec::new(),
         };
         let secret = |name: &String| SecretConfig {
             name: name.clone(),

@@ -180,6 +180,7 @@ mod tests {
                 name: "data".to_owned(),
                 directory: "/srv/private".into(),
                 is_writable: false,
+                allowed: Vec::new(),
             }],
             secrets: &[SecretConfig {
                 name: "API_KEY".to_owned(),

@@ -3,79 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
+use std::sync::Arc;
 
-use gix_ignore::glob::pattern::Case;
-use gix_ignore::glob::{Pattern, wildmatch};
+use commands::git::scope::{Scope, parse};
+use gix_ignore::glob::Pattern;
 use runs::diff::{FileChange, FileKind, FileVersion};
 
 use super::directory::{Occupant, ProjectDirectory};
-use super::repository::{self, RULES_BYTES_MAX, Repository};
+use super::repository::{self, RULES_BYTES_MAX};
 use super::{Error, merge};
-
-/// The rules that apply in one directory.
-struct Scope {
-    directory: PathBuf,
-    /// The directory's own patterns. The last one that matches decides.
-    patterns: Vec<Pattern>,
-    /// The enclosing directory, unless this one is the top of a working tree.
-    parent: Option<Rc<Scope>>,
-    repository: Rc<Repository>,
-    /// Whether the directory is ignored, in which case no pattern can include its entries.
-    is_ignored: bool,
-}
-
-impl Scope {
-    /// Whether an entry of this directory is ignored. The nearest directory with a matching pattern decides.
-    fn ignores(&self, path: &Path, is_directory: bool) -> bool {
-        let case = if self.repository.ignores_case {
-            Case::Fold
-        } else {
-            Case::Sensitive
-        };
-        let verdict = |scope: &Self| {
-            let relative = path
-                .strip_prefix(&scope.directory)
-                .ok()?
-                .as_os_str()
-                .as_bytes();
-            let name_start = memchr::memrchr(b'/', relative).map(|slash| slash + 1);
-            let mode = wildmatch::Mode::NO_MATCH_SLASH_LITERAL;
-            let pattern = scope.patterns.iter().rfind(|pattern| {
-                pattern.matches_repo_relative_path(
-                    relative.into(),
-                    name_start,
-                    Some(is_directory),
-                    case,
-                    mode,
-                )
-            })?;
-            Some(!pattern.is_negative())
-        };
-        let mut scopes = std::iter::successors(Some(self), |scope| scope.parent.as_deref());
-        self.is_ignored || scopes.find_map(verdict).unwrap_or(false)
-    }
-
-    fn includes(&self, path: &Path, is_directory: bool) -> bool {
-        !self.ignores(path, is_directory) || self.is_indexed(path, is_directory)
-    }
-
-    fn is_indexed(&self, path: &Path, is_directory: bool) -> bool {
-        let bounds = (Bound::Included(path), Bound::Unbounded);
-        let next = self.repository.tracked.range::<Path, _>(bounds).next();
-        next.is_some_and(|tracked| tracked == path || (is_directory && tracked.starts_with(path)))
-    }
-}
-
-fn parse(rules: &[u8]) -> Vec<Pattern> {
-    // Git also removes a carriage return from a last line without a line feed.
-    let rules = rules.strip_suffix(b"\r").unwrap_or(rules);
-    gix_ignore::parse(rules, false)
-        .map(|(pattern, ..)| pattern)
-        .collect()
-}
 
 /// What a workspace adds to the rules of its project.
 #[derive(Default)]
@@ -93,7 +30,7 @@ pub(super) struct PathFilter<'a> {
     root: PathBuf,
     /// The project's git directory, relative to the root, if it lies inside. It may have another name than `.git`.
     inner_git_directory: Option<PathBuf>,
-    scopes: HashMap<PathBuf, Rc<Scope>>,
+    scopes: HashMap<PathBuf, Arc<Scope>>,
 }
 
 impl<'a> PathFilter<'a> {
@@ -167,7 +104,7 @@ impl<'a> PathFilter<'a> {
         self.project.and_then(|_| repository::git_directory(tree))
     }
 
-    fn scope(&mut self, directory: &Path) -> Result<Rc<Scope>, Error> {
+    fn scope(&mut self, directory: &Path) -> Result<Arc<Scope>, Error> {
         let ancestors = directory.ancestors();
         let unknown: Vec<_> = ancestors
             .take_while(|path| !self.scopes.contains_key(*path))
@@ -179,45 +116,14 @@ impl<'a> PathFilter<'a> {
                 .cloned();
             self.enter(path, parent)?;
         }
-        Ok(Rc::clone(&self.scopes[directory]))
+        Ok(Arc::clone(&self.scopes[directory]))
     }
 
-    fn enter(&mut self, directory: &Path, parent: Option<Rc<Scope>>) -> Result<(), Error> {
-        let is_reached = parent
-            .as_ref()
-            .is_none_or(|parent| parent.includes(directory, true));
-        let git_directory = if is_reached {
-            self.git_directory(directory)
-        } else {
-            None
-        };
-        // The rules of a repository end at its submodules.
-        let parent = parent.filter(|_| git_directory.is_none());
-        let mut patterns = Vec::new();
-        let repository = match &parent {
-            Some(parent) => Rc::clone(&parent.repository),
-            None if self.project.is_none() => Rc::default(),
-            None => {
-                let opened = Repository::open(directory, git_directory.as_deref());
-                let repository = opened.map_err(|error| Error::io(".git", error))?;
-                patterns.extend(repository.excludes.iter().flat_map(|rules| parse(rules)));
-                Rc::new(repository)
-            }
-        };
-        let is_ignored = parent
-            .as_ref()
-            .is_some_and(|parent| parent.ignores(directory, true));
-        if !is_ignored {
-            patterns.extend(self.patterns(&directory.join(".gitignore")));
-        }
-        let scope = Scope {
-            directory: directory.to_owned(),
-            patterns,
-            parent,
-            repository,
-            is_ignored,
-        };
-        self.scopes.insert(directory.to_owned(), Rc::new(scope));
+    fn enter(&mut self, directory: &Path, parent: Option<Arc<Scope>>) -> Result<(), Error> {
+        let patterns = |file: &Path| self.patterns(file);
+        let scope = Scope::enter(directory, parent, self.project.is_some(), patterns);
+        let scope = scope.map_err(|error| Error::io(".git", error))?;
+        self.scopes.insert(directory.to_owned(), Arc::new(scope));
         Ok(())
     }
 

@@ -1,7 +1,7 @@
 //! Projects: the directories under `PROJECTS_PATH`, which agents copy, change and write back.
 //!
 //! * `directory`: access to a project that follows no link; `copy`: what a workspace gets of it.
-//! * `ignore`, `repository`: which files belong to a project.
+//! * `ignore`: which files belong to a project.
 //! * `changes`: which of a workspace's changes belong to the project.
 //! * `git`: the history that a workspace gets; `refresh`: merges a project's later edits.
 //! * `editor`: applies and undoes changes, with `history`, `merge`, `lock`, `transaction` and `slot`. See `DESIGN.md`.
@@ -17,7 +17,6 @@ mod ignore;
 mod lock;
 mod merge;
 mod refresh;
-mod repository;
 mod slot;
 mod transaction;
 
@@ -26,6 +25,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use base::erased::spawn_blocking;
+use commands::git::repository;
 use common::caller::Owner;
 use common::config::Config;
 use common::fair_semaphore::FairSemaphore;

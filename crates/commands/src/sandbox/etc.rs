@@ -11,7 +11,12 @@ const JAVA_DEPTH_MAX: u32 = 4;
 
 /// Generated settings, as pairs of a path and the contents.
 pub(super) fn tool_settings(config: &CommandsConfig) -> Vec<(&'static str, String)> {
-    let mut files = vec![("/etc/gitconfig", GIT_CONFIG.to_owned())];
+    let mut git_config = GIT_CONFIG.to_owned();
+    if !config.mounts.is_empty() {
+        let path = super::mount_guard::GIT_CONFIG_PATH;
+        git_config += &format!("[includeIf \"gitdir:/mnt/\"]\n\tpath = {path}\n");
+    }
+    let mut files = vec![("/etc/gitconfig", git_config)];
     if !config.allow_net.is_empty() {
         // Maven ignores the proxy variables.
         let port = super::proxy::PORT;

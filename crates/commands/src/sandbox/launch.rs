@@ -17,6 +17,7 @@ use super::cgroup::Cgroup;
 use super::error::{SpawnError, TOO_LONG};
 use super::etc::tool_settings;
 use super::layout::generated_files;
+use super::mount_guard::{MountGuard, View};
 use super::package_managers::{DOWNLOADS, NAMED_WORKSPACE_PARENT};
 use super::temporary::{self, MountPoints};
 use super::types::{CommandSpec, ExtraMount, WORKSPACE};
@@ -24,7 +25,7 @@ use super::{BUBBLEWRAP_PROCESSES, Shared};
 
 /// Where the command's directories are staged for bubblewrap. Every system has this directory, and commands never see
 /// the host's contents of it, so covering it hides nothing.
-const STAGE: &CStr = c"/sys";
+pub(super) const STAGE: &CStr = c"/sys";
 /// The tmpfs holds one file for this many bytes of its size. Empty files use kernel memory but no space.
 const TMP_BYTES_PER_FILE: u64 = 4096;
 const OPEN_FILES_MAX: u64 = 8192;
@@ -57,6 +58,7 @@ pub(super) struct Launched {
     /// Bubblewrap's JSON status lines.
     pub status: File,
     pub mount_points: MountPoints,
+    pub guard: MountGuard,
 }
 
 /// The node's ends of the command's standard streams.
@@ -101,6 +103,21 @@ pub(super) fn launch(
         .add_options(shared, spec)
         .map_err(SpawnError::setup)?;
 
+    let views = std::mem::take(&mut builder.views);
+    let (hidden, switches_user) = (&spec.hidden_directories, shared.host_ids.is_some());
+    let guard = MountGuard::new(&shared.guarded_mounts, views, hidden, switches_user);
+    let mut guard = guard.map_err(SpawnError::setup)?;
+    let (covers, coverable) = guard.plan().map_err(SpawnError::setup)?;
+    for (path, contents) in guard.git_files() {
+        let file = memory_file(contents.as_bytes()).map_err(SpawnError::setup)?;
+        let descriptor = builder.pass(file);
+        builder.add(["--perms", "0644", "--file", &descriptor, path]);
+    }
+    // The first two have no size limit. In `/proc`, the command could lower its OOM score.
+    for directory in ["/", "/dev", "/proc"] {
+        builder.add(["--remount-ro", directory]);
+    }
+
     let mut argv = vec![c_string(&shared.bubblewrap)?];
     let rest = [
         "--args",
@@ -124,6 +141,8 @@ pub(super) fn launch(
         scratch_options: &c_string(scratch_options)?,
         directories: &builder.directories,
         binds: &builder.binds,
+        covers: &covers,
+        coverable: &coverable,
         listen_addresses: &shared.listen_addresses(),
         rlimits: &rlimits(limits),
         nice: NICE,
@@ -137,6 +156,8 @@ pub(super) fn launch(
     if let Some(cgroup) = cgroup {
         cgroup.add(pid).map_err(SpawnError::setup)?;
     }
+    let confirmed = guard.confirm(&started.init, &started.scratch);
+    confirmed.map_err(SpawnError::setup)?;
     match File::from(options_writer).write_all(&builder.options) {
         // If bubblewrap has exited, its error message explains why.
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(SpawnError::setup(error)),
@@ -145,6 +166,7 @@ pub(super) fn launch(
             streams,
             status,
             mount_points,
+            guard,
         }),
     }
 }
@@ -203,6 +225,7 @@ struct Builder {
     descriptors: Vec<OwnedFd>,
     directories: Vec<CString>,
     binds: Vec<(CString, CString)>,
+    views: Vec<View>,
 }
 
 impl Builder {
@@ -273,10 +296,6 @@ impl Builder {
             self.add(["--symlink", WORKSPACE, link.as_str()]);
         }
         let mount_points = MountPoints::check(&self.options, persistent_root.as_deref())?;
-        // The first two have no size limit. In `/proc`, the command could lower its OOM score.
-        for directory in ["/", "/dev", "/proc"] {
-            self.add(["--remount-ro", directory]);
-        }
         // Bubblewrap itself has an empty environment: `LD_PRELOAD` would run code before the confinement.
         let environment = shared
             .package_managers
@@ -330,6 +349,10 @@ impl Builder {
             "--ro-bind"
         };
         self.add([option, &staged, &mount.guest]);
+        self.views.push(View {
+            mount: mount.clone(),
+            staged: staged.into(),
+        });
         Ok(())
     }
 

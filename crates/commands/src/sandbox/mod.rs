@@ -4,6 +4,7 @@
 //! * `launch`: bubblewrap's command line. `running`: a command's thread and handle.
 //! * `temporary`: `/tmp` and the home directory. `package_managers`: defaults for npm and its relatives.
 //! * `watchdog`, built on `cgroup`, `processes` and `disk`: the limits.
+//! * `mount_guard`: the protected files of mounts.
 //! * `kept`: a sandbox that outlives its commands.
 //! * `node_memory`: a command's entry in the node's memory budget.
 //! * `proxy`: the only way out of the network namespace. `network_meter`: the attempts that bypass it.
@@ -17,6 +18,7 @@ mod etc;
 mod kept;
 mod launch;
 mod layout;
+mod mount_guard;
 mod network_meter;
 mod node_memory;
 mod package_managers;
@@ -53,6 +55,7 @@ use self::launch::InitStreams;
 pub(crate) use self::layout::HOME;
 use self::layout::Layout;
 pub use self::layout::has_program;
+use self::mount_guard::GuardedMount;
 pub use self::network_meter::NetworkFailures;
 use self::package_managers::PackageManagers;
 pub(crate) use self::package_managers::is_tool_cache;
@@ -81,6 +84,7 @@ struct Shared {
     /// The user and group of commands, if the node is root.
     host_ids: Option<(u32, u32)>,
     layout: Layout,
+    guarded_mounts: Vec<Arc<GuardedMount>>,
     base_environment: BTreeMap<String, String>,
     package_managers: PackageManagers,
     seccomp_filters: Vec<Vec<u8>>,
@@ -135,6 +139,7 @@ impl Sandbox {
             bubblewrap,
             lacks_disable_userns,
             host_ids: is_root.then_some((config.user_id, config.group_id)),
+            guarded_mounts: GuardedMount::start_all(&config.mounts, &layout.mounts),
             layout,
             base_environment: layout::base_environment(&config),
             package_managers: PackageManagers::new(&config),
@@ -226,7 +231,10 @@ impl Sandbox {
             step: Some(supervisor::namespaces::Step::User),
         })?;
         let args = vec!["-c".to_owned(), "exit 0".to_owned()];
-        let spec = CommandSpec::new("bash", args, workspace.path().to_owned());
+        let mut spec = CommandSpec::new("bash", args, workspace.path().to_owned());
+        // The startup must not wait for the first walk of a large mount.
+        let mounts = self.0.layout.mounts.iter();
+        spec.hidden_directories = mounts.map(|mount| mount.guest.clone()).collect();
         match self.spawn(spec).await?.wait().await.exit {
             Exit::Code(0) => Ok(()),
             other => Err(SpawnError::setup(format!(

@@ -4,7 +4,7 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -19,6 +19,7 @@ use super::cgroup::{Cgroup, Freezer};
 use super::disk::DiskMeter;
 use super::error::SpawnError;
 use super::launch::{self, InitStreams, Launched, Streams};
+use super::mount_guard::MountGuard;
 use super::network_meter::{NetworkFailures, NetworkMeter};
 use super::node_memory::CommandMemory;
 use super::processes::ProcessTable;
@@ -61,6 +62,10 @@ pub(super) struct Control {
     pub freezer: Option<Freezer>,
     /// The mount points in a persistent `/tmp` or home directory that are not files of the session.
     pub created_mount_points: Vec<String>,
+    /// With the root of the tmpfs, which is released when the sandbox has ended.
+    guard: Mutex<(MountGuard, Option<OwnedFd>)>,
+    pub has_mounts: bool,
+    mount_notices: Mutex<Vec<String>>,
     is_ending: AtomicBool,
     /// Bit N is set if the node has sent signal N.
     sent_signals: AtomicU64,
@@ -241,6 +246,7 @@ impl RunningCommand {
                 .get()
                 .cloned()
                 .unwrap_or_default(),
+            mount_notices: std::mem::take(&mut *locked(&self.control.mount_notices)),
             denied_connections: proxy.map(|proxy| proxy.denials()).unwrap_or_default(),
         }
     }
@@ -270,6 +276,7 @@ fn supervise(
         streams,
         status,
         mount_points,
+        guard,
     } = launch::launch(shared, spec, init, cgroup.as_ref())?;
     let Started {
         init,
@@ -279,7 +286,12 @@ fn supervise(
     } = started;
     let kept_root = spec.persistent_root.as_ref().filter(|_| is_kept);
     let kept_root = kept_root.and_then(|root| root.canonicalize().ok());
+    let has_mounts = !guard.is_empty();
+    let guarded_scratch = has_mounts.then(|| scratch.try_clone()).transpose();
     let control = Arc::new(Control {
+        guard: Mutex::new((guard, guarded_scratch.map_err(SpawnError::setup)?)),
+        has_mounts,
+        mount_notices: Mutex::default(),
         init,
         processes: ProcessTable::new(proc_directory, is_kept),
         freezer: cgroup.as_ref().map(Cgroup::freezer),
@@ -314,13 +326,46 @@ fn supervise(
             .discarded_paths
             .get_or_init(|| mount_points.discarded_paths(&scratch));
     }
+    locked(&control.guard).1 = None;
+    control.sweep_mounts();
     // The checkout is scanned as soon as the exit is known.
     drop(mount_points);
     exit_sender.send_replace(Some(exit));
     Ok(())
 }
 
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 impl Control {
+    /// Disables new hooks and settings in the mounts. If the sandbox continues, it also covers the new protected files.
+    /// Blocks.
+    pub fn sweep_mounts(&self) {
+        self.guard_mounts(|guard, scratch| {
+            guard.sweep()?;
+            scratch.map_or(Ok(()), |scratch| guard.confirm(&self.init, scratch))
+        });
+    }
+
+    /// Ends the sandbox if `action` fails.
+    fn guard_mounts(
+        &self,
+        action: impl FnOnce(&mut MountGuard, Option<&OwnedFd>) -> io::Result<()>,
+    ) {
+        let mut state = locked(&self.guard);
+        let (guard, scratch) = &mut *state;
+        let is_running = scratch.is_some() && !self.is_ending();
+        if let Err(error) = action(guard, scratch.as_ref().filter(|_| is_running)) {
+            // A sandbox that has just exited cannot be entered.
+            if !is_running || !self.exits_within(PERIOD) {
+                guard.report(&error);
+            }
+            self.kill();
+        }
+        locked(&self.mount_notices).extend(guard.take_notices());
+    }
+
     pub fn kill(&self) {
         self.is_ending.store(true, Ordering::SeqCst);
         self.init.kill();
@@ -356,6 +401,9 @@ impl Control {
         let mut exceeded = None;
         while exceeded.is_none() && !self.exits_within(PERIOD) {
             exceeded = watchdog.check();
+            self.guard_mounts(|guard, scratch| {
+                scratch.map_or(Ok(()), |scratch| guard.check(&self.init, scratch))
+            });
             if let Some(memory) = &mut memory
                 && memory.check(watchdog.memory(), self)
             {

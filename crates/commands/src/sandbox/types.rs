@@ -104,6 +104,8 @@ pub struct Finished {
     pub cpu_time: Duration,
     /// Why the proxy refused connections, once for each cause. Most programs hide the proxy's explanation.
     pub denied_connections: Vec<String>,
+    /// The hooks and settings that appeared in a mount and were disabled, each with the remedy.
+    pub mount_notices: Vec<String>,
     /// The first few paths that the command left in a `/tmp` or home directory that does not persist.
     pub discarded_paths: Vec<String>,
 }

@@ -16,6 +16,7 @@ pub struct ProjectAccess {
     /// The projects directory, unless everything in it is readable.
     restricted_root: Option<PathBuf>,
     is_readable: BTreeMap<String, bool>,
+    has_mount: bool,
 }
 
 impl WorkspaceConfig {
@@ -41,7 +42,12 @@ impl WorkspaceConfig {
         }
         let is_restricted = is_readable.values().any(|is_listed| !is_listed);
         let root = self.projects_directory().filter(|_| is_restricted);
+        let name = owner.to_string();
+        let mut agent_owners = self.agent_owners.iter();
         ProjectAccess {
+            has_mount: self.projects_directory().is_none()
+                || role == Role::Admin
+                || agent_owners.any(|listed| listed == ALL_OWNERS || *listed == name),
             restricted_root: root.map(Path::to_owned),
             is_readable,
         }
@@ -49,6 +55,15 @@ impl WorkspaceConfig {
 }
 
 impl ProjectAccess {
+    /// Why an owner without [`Self::has_mount`] is refused, and the remedy.
+    pub const MOUNT_CLOSED: &str = "/mnt/projects is open only to owners who may run agents. An operator can add \
+                                    this owner to `owners` of [agents]";
+
+    /// Whether the mount of the projects is open at all.
+    pub fn has_mount(&self) -> bool {
+        self.has_mount
+    }
+
     /// Whether a project is readable.
     pub fn allows(&self, project: &str) -> bool {
         if let Some(is_readable) = self.is_readable.get(project) {
@@ -64,7 +79,8 @@ impl ProjectAccess {
     /// Whether every project that `other` may read is readable.
     pub fn includes(&self, other: &Self) -> bool {
         let mut projects = self.is_readable.keys();
-        projects.all(|project| self.allows(project) || !other.allows(project))
+        (self.has_mount || !other.has_mount)
+            && projects.all(|project| self.allows(project) || !other.allows(project))
     }
 
     /// The canonical path of the projects directory, if it may hold an unreadable project. Does blocking I/O.

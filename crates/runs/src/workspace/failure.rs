@@ -16,6 +16,9 @@ pub struct Failure {
     /// The bytes exist, but on nodes that cannot be reached at the moment.
     #[serde(skip)]
     pub(crate) is_transient: bool,
+    /// A mount protects the file, and the message has the remedy.
+    #[serde(skip)]
+    pub(crate) is_protection: bool,
 }
 
 impl Failure {
@@ -26,12 +29,27 @@ impl Failure {
             code,
             message,
             is_transient: false,
+            is_protection: false,
+        }
+    }
+
+    /// Creates the `EACCES` failure of a file that its mount protects.
+    pub(super) fn protected(why: impl ToString) -> Self {
+        Self {
+            is_protection: true,
+            ..Self::new("EACCES", why)
         }
     }
 
     /// Creates an `EIO` failure, for a problem that the script did not cause.
     pub(super) fn io(why: impl ToString) -> Self {
         Self::new("EIO", why)
+    }
+}
+
+impl From<commands::protection::Denial> for Failure {
+    fn from(denial: commands::protection::Denial) -> Self {
+        Self::protected(denial)
     }
 }
 

@@ -106,6 +106,7 @@ pub struct Workspace {
     /// The first read that failed because a pack was temporarily unreachable.
     outage: OnceLock<Failure>,
     omitted: Mutex<mounts::OmittedEntries>,
+    copies: mounts::OwnCopies,
 }
 
 #[derive(Serialize)]
@@ -146,6 +147,7 @@ impl Workspace {
             encoding: OnceLock::new(),
             outage: OnceLock::new(),
             omitted: Mutex::default(),
+            copies: mounts::OwnCopies::default(),
         })
     }
 
@@ -461,17 +463,20 @@ impl Workspace {
             }
         }
         self.blocking(move |this| {
-            this.all
-                .0
-                .mounts
-                .answer(&request, &question.body, &this.projects, &this.omitted)
+            let (mounts, body) = (&this.all.0.mounts, &question.body);
+            mounts.answer(&request, body, &this.projects, &this.omitted, &this.copies)
         })
         .await
     }
 
-    /// The warning about entries that the run's listings of mounts have omitted.
-    pub(super) fn take_mount_warning(&self) -> Option<String> {
-        locked(&self.omitted).take_warning()
+    /// The warnings about what mounts have omitted from the run's listings, or refused.
+    pub(super) fn take_mount_warning(&self) -> Vec<String> {
+        let mut omitted = locked(&self.omitted);
+        let listings = omitted.take_warning();
+        listings
+            .into_iter()
+            .chain(omitted.take_refusals())
+            .collect()
     }
 
     /// Loads a pack that the run has received, written or inherited, and refuses any other.

@@ -22,7 +22,7 @@ use rustix::process::{
 };
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 
-use super::{INNER_ID, Plan, Step};
+use super::{INNER_ID, Plan, Step, covers};
 
 const LISTEN_BACKLOG: i32 = 256;
 /// The highest signal number of Linux.
@@ -66,6 +66,7 @@ fn run(context: &mut Context<'_>) -> Result<Infallible, (Step, Errno)> {
     }
     umask(Mode::WGRP | Mode::WOTH);
     let scratch = mount_scratch(context).map_err(during(Step::Mount))?;
+    cover_paths(plan, &scratch).map_err(during(Step::Mount))?;
     let proc_directory = mount_proc().map_err(during(Step::Proc))?;
     raise_loopback().map_err(during(Step::Network))?;
     // A change of user clears this setting. If the parent died before it took effect, sending the handles fails.
@@ -99,7 +100,7 @@ fn wait_for_id_maps(context: &Context<'_>) -> Result<(), Errno> {
 }
 
 /// Capabilities in the namespace survive this, because the previous user is not the namespace's root.
-fn switch_user() -> Result<(), Errno> {
+pub(super) fn switch_user() -> Result<(), Errno> {
     let (user, group) = (Uid::from_raw(INNER_ID), Gid::from_raw(INNER_ID));
     set_thread_groups(&[])?;
     set_thread_res_gid(group, group, group)?;
@@ -122,6 +123,16 @@ fn mount_scratch(context: &Context<'_>) -> Result<OwnedFd, Errno> {
     open_directory(plan.scratch)
 }
 
+fn cover_paths(plan: &Plan<'_>, scratch: &OwnedFd) -> Result<(), Errno> {
+    if !plan.covers.is_empty() {
+        covers::apply(&covers::open_descriptors()?, scratch, plan.covers)?;
+    }
+    for directory in plan.coverable {
+        mount(c"", directory, libc::MS_SHARED | libc::MS_REC, c"")?;
+    }
+    chdir(c"/")
+}
+
 fn mount_proc() -> Result<OwnedFd, Errno> {
     let flags = libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC;
     mount(c"proc", c"/proc", flags, c"")?;
@@ -129,13 +140,18 @@ fn mount_proc() -> Result<OwnedFd, Errno> {
 }
 
 /// Except for a bind mount, `source` is also the type of the file system.
-fn mount(source: &CStr, target: &CStr, flags: c_ulong, options: &CStr) -> Result<(), Errno> {
+pub(super) fn mount(
+    source: &CStr,
+    target: &CStr,
+    flags: c_ulong,
+    options: &CStr,
+) -> Result<(), Errno> {
     let (source, options) = (source.as_ptr(), options.as_ptr().cast());
     // SAFETY: all pointers are C strings.
     checked(unsafe { libc::mount(source, target.as_ptr(), source, flags, options) })
 }
 
-fn open_directory(path: &CStr) -> Result<OwnedFd, Errno> {
+pub(super) fn open_directory(path: &CStr) -> Result<OwnedFd, Errno> {
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
     openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS)
 }

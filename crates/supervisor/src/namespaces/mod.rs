@@ -4,8 +4,9 @@
 //! crate because it needs `unsafe`.
 
 mod child;
+mod covers;
 
-use std::ffi::{CStr, CString, c_char};
+use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::io::{self, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::net::SocketAddrV4;
@@ -21,6 +22,7 @@ use rustix::process::{
 };
 
 use self::child::Context;
+pub use self::covers::{Cover, CoverKind};
 
 /// The program's user and group id inside its user namespace.
 pub const INNER_ID: u32 = 1000;
@@ -45,6 +47,10 @@ pub struct Plan<'a> {
     /// Pairs of a host directory and its mount point. The host directory is opened as the node's user, and its path must
     /// not contain a symbolic link.
     pub binds: &'a [(CString, CString)],
+    /// The paths beneath those mount points to protect. A directory precedes its entries.
+    pub covers: &'a [Cover],
+    /// The mount points whose later covers, from [`Init::cover`], also reach the program's own mount namespaces.
+    pub coverable: &'a [CString],
     /// The addresses to listen on in the new network namespace. The loopback interface gets those that it lacks.
     pub listen_addresses: &'a [SocketAddrV4],
     /// Resource limits. A value above the node's hard limit is reduced to that limit.
@@ -154,10 +160,13 @@ pub fn start(plan: &Plan<'_>) -> Result<Started, NamespaceError> {
         parent_channel: ours.as_raw_fd(),
     };
     let mut stack = Box::<[u128]>::new_uninit_slice(STACK_BYTES / size_of::<u128>());
+    let namespaces =
+        libc::CLONE_NEWUSER | libc::CLONE_NEWNS | libc::CLONE_NEWPID | libc::CLONE_NEWNET;
     // SAFETY: `context` and `stack` are not used again here, and they outlive the child's use of them. On success,
     // this function returns after the channel has closed, which happens at `execve` or exit. On failure, `init` is
     // dropped before them, which waits for the exit.
-    let init = unsafe { clone(&mut context, &mut stack) }.map_err(Step::Namespaces.failed())?;
+    let init = unsafe { clone(child::main, &mut context, &mut stack, namespaces) };
+    let init = init.map_err(Step::Namespaces.failed())?;
     drop(theirs);
     map_ids(init.pid, plan.host_ids).map_err(Step::User.failed())?;
     send(&ours, &[0], SendFlags::NOSIGNAL).map_err(Step::Process.failed())?;
@@ -176,10 +185,15 @@ pub fn start(plan: &Plan<'_>) -> Result<Started, NamespaceError> {
 /// Creates the child. It shares the node's memory until `execve`, so the cost does not grow with the node's size.
 ///
 /// # Safety
-/// `context` and `stack` must stay valid and untouched until the child has executed the program or exited.
-unsafe fn clone(context: &mut Context<'_>, stack: &mut [MaybeUninit<u128>]) -> io::Result<Init> {
-    let namespaces = libc::CLONE_NEWUSER | libc::CLONE_NEWNS | libc::CLONE_NEWPID;
-    let flags = namespaces | libc::CLONE_NEWNET | libc::CLONE_VM | libc::CLONE_PIDFD;
+/// `context` and `stack` must stay valid and untouched until the child has executed the program or exited, and `main`
+/// must expect that type of context.
+unsafe fn clone<T>(
+    main: extern "C" fn(*mut c_void) -> c_int,
+    context: &mut T,
+    stack: &mut [MaybeUninit<u128>],
+    namespaces: c_int,
+) -> io::Result<Init> {
+    let flags = namespaces | libc::CLONE_VM | libc::CLONE_PIDFD;
     let mut pidfd: libc::c_int = -1;
     let (mut all, mut previous) = (MaybeUninit::uninit(), MaybeUninit::uninit());
     // SAFETY: the signal sets are initialized before they are read, and the caller guarantees the lifetimes. Signals
@@ -188,7 +202,7 @@ unsafe fn clone(context: &mut Context<'_>, stack: &mut [MaybeUninit<u128>]) -> i
         libc::sigfillset(all.as_mut_ptr());
         libc::pthread_sigmask(libc::SIG_SETMASK, all.as_ptr(), previous.as_mut_ptr());
         let pid = libc::clone(
-            child::main,
+            main,
             stack.as_mut_ptr_range().end.cast(),
             flags | libc::SIGCHLD,
             std::ptr::from_mut(context).cast(),
@@ -261,6 +275,27 @@ impl Init {
     pub fn wait(&self) -> Option<i32> {
         let status = retry_on_intr(|| waitid(WaitId::PidFd(self.pidfd()), WaitIdOptions::EXITED));
         status.ok()??.exit_status()
+    }
+
+    /// Adds covers while the program runs, and blocks until they are in place. `scratch` is that of the plan, and
+    /// `switches_user` tells whether the plan had `host_ids`.
+    ///
+    /// # Errors
+    /// The program has exited, or the kernel refused a step.
+    pub fn cover(&self, scratch: &CStr, switches_user: bool, covers: &[Cover]) -> io::Result<()> {
+        let mut visit = covers::Visit {
+            init: self.pidfd(),
+            switches_user,
+            scratch,
+            covers,
+        };
+        let mut stack = Box::<[u128]>::new_uninit_slice(STACK_BYTES / size_of::<u128>());
+        // SAFETY: `visit` and `stack` are not used again here, and `child` is reaped before they are dropped.
+        let child = unsafe { clone(covers::visit, &mut visit, &mut stack, 0) }?;
+        match child.wait() {
+            Some(0) => Ok(()),
+            code => Err(io::Error::from_raw_os_error(code.unwrap_or(libc::EINTR))),
+        }
     }
 
     /// Kills every process in the namespace, without waiting.

@@ -106,6 +106,13 @@ impl Sandbox {
     }
 }
 
+/// A kept sandbox outlives the survey of its mounts, so this precedes and follows each command.
+async fn sweep_mounts(control: Arc<super::running::Control>) {
+    if control.has_mounts {
+        drop(spawn_blocking(move || control.sweep_mounts()).await);
+    }
+}
+
 impl KeptSandbox {
     /// Starts the program of `spec`, whose mounts and network are ignored. One command runs at a time. It ends when
     /// its first process exits, and killing it kills the whole sandbox.
@@ -128,6 +135,7 @@ impl KeptSandbox {
             cwd: spec.cwd,
         };
         spec.lease.held().await;
+        sweep_mounts(self.init.control()).await;
         let started = self.start(&program, spec.has_report_pipe).await;
         started.map_err(|error| match Errno::from_io_error(&error) {
             Some(Errno::NOENT) => SpawnError::NotFound {
@@ -167,6 +175,7 @@ impl KeptSandbox {
                         .filter(|exit| matches!(exit, Exit::Limit(_)))
                 }
             };
+            sweep_mounts(control).await;
             exit_sender.send_replace(exit.or(Some(Exit::Signal(libc::SIGKILL))));
         });
         let mut command = self.init.joined(exit.clone());

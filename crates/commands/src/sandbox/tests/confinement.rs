@@ -16,6 +16,7 @@ fn mount(name: &str, directory: &Path, is_writable: bool) -> Mount {
         name,
         directory,
         is_writable,
+        allowed: Vec::new(),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Settings for the file system that user code sees.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Component, Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +17,8 @@ pub struct WorkspaceConfig {
     pub mounts: Vec<Mount>,
     /// The `[agents.readers]` table, which also restricts mounts.
     pub project_readers: BTreeMap<String, Vec<String>>,
+    /// `owners` of `[agents]`. Apart from admins, only they can use the mount of the projects.
+    pub agent_owners: Vec<String>,
 }
 
 /// A host directory that user code can access.
@@ -28,6 +30,9 @@ pub struct Mount {
     pub directory: PathBuf,
     /// Whether code may modify the contents.
     pub is_writable: bool,
+    /// The relative paths at and below which no file is protected. The empty path stands for the whole mount.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allowed: Vec<PathBuf>,
 }
 
 impl Default for WorkspaceConfig {
@@ -36,6 +41,7 @@ impl Default for WorkspaceConfig {
             workspace_mb: 2048,
             mounts: Vec::new(),
             project_readers: BTreeMap::new(),
+            agent_owners: Vec::new(),
         }
     }
 }
@@ -63,7 +69,7 @@ impl WorkspaceConfig {
             if config.has(name) {
                 return Err(wrong("another mount has this name"));
             }
-            let mount = Mount::new(name, directory);
+            let mount = Mount::new(name, directory).map_err(wrong)?;
             if !mount.directory.is_dir() {
                 return Err(Error::MountDirectory {
                     given: given.clone(),
@@ -76,10 +82,15 @@ impl WorkspaceConfig {
         if let Some(directory) = &settings.projects_path
             && !config.has("projects")
         {
-            config.mounts.push(Mount::new("projects", directory));
+            let mount = Mount::new("projects", directory).map_err(|why| Error::Mount {
+                given: format!("projects={directory}"),
+                why,
+            })?;
+            config.mounts.push(mount);
         }
         if let Some(agents) = &settings.agents {
             config.project_readers.clone_from(&agents.readers);
+            config.agent_owners.clone_from(&agents.owners);
         }
         Ok(config)
     }
@@ -90,13 +101,38 @@ impl WorkspaceConfig {
 }
 
 impl Mount {
-    fn new(name: &str, place: &str) -> Self {
-        let writable = place.strip_suffix(":rw");
-        let directory = writable.or(place.strip_suffix(":ro")).unwrap_or(place);
-        Self {
-            name: name.to_owned(),
-            directory: directory.into(),
-            is_writable: writable.is_some(),
+    /// Parses `DIRECTORY`, followed by any of `:rw`, `:ro` and `:allow=PATH`.
+    fn new(name: &str, mut place: &str) -> Result<Self, &'static str> {
+        let (mut is_writable, mut allowed) = (None, Vec::new());
+        while let Some((rest, option)) = place.rsplit_once(':') {
+            if let Some(path) = option.strip_prefix("allow=") {
+                let names = Path::new(path).components();
+                let names = names.filter(|part| *part != Component::CurDir);
+                let is_name = |part: Component<'_>| matches!(part, Component::Normal(_));
+                if path.is_empty() || path.contains('*') || !names.clone().all(is_name) {
+                    return Err(
+                        "`allow=` needs a path inside the directory, such as `.env`, without `..` or `*`",
+                    );
+                }
+                allowed.push(names.collect::<PathBuf>());
+            } else if is_writable.is_none() && matches!(option, "rw" | "ro") {
+                is_writable = Some(option == "rw");
+            } else {
+                break;
+            }
+            place = rest;
         }
+        allowed.sort();
+        Ok(Self {
+            name: name.to_owned(),
+            directory: place.into(),
+            is_writable: is_writable == Some(true),
+            allowed,
+        })
+    }
+
+    /// Whether this is the mount of the projects directory.
+    pub fn holds_projects(&self) -> bool {
+        self.name == "projects"
     }
 }

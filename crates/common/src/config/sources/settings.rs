@@ -503,10 +503,11 @@ settings! {
     #[arg(long, value_name = "MIB", help_heading = "Files")]
     workspace_mb: u64,
     /// Mount host directories under `/mnt` for all code, comma-separated: `NAME=DIR` is read-only, `NAME=DIR:rw` is
-    /// writable
+    /// writable. `.env` files cannot be read, and git's hooks and settings are read-only, unless `:allow=PATH` names them
     #[arg(long, value_name = "NAME=DIR", value_delimiter = ',', help_heading = "Files")]
     mount: Vec<String>,
-    /// Mount this directory as `/mnt/projects`; the same as --mount projects=DIR
+    /// Mount this directory as `/mnt/projects`, without its ignored files, for owners who may run agents; the same
+    /// as --mount projects=DIR
     #[arg(long, value_name = "DIR", help_heading = "Files")]
     projects_path: String,
 

@@ -6,9 +6,10 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use commands::{CommandSpec, NetworkFailures};
-use common::config::{CommandsConfig, Mount};
+use common::config::{CommandsConfig, Mount, ProjectAccess};
 
 use super::process::Process;
+use super::protected_files::ProtectedFiles;
 use crate::run::{Language, RunScope, StoredReply};
 
 const MOUNT_ROOT: &str = "/mnt";
@@ -44,6 +45,7 @@ pub(super) struct AccessMonitor {
     /// The names of the mounts that the run's code sees, but not its commands.
     hidden_mounts: Vec<String>,
     has_proxy: bool,
+    protected_files: ProtectedFiles,
     evidence: Evidence,
 }
 
@@ -69,6 +71,7 @@ impl AccessMonitor {
         let mut monitor = Self {
             hidden_mounts: names.filter(|name| !is_visible(name)).cloned().collect(),
             has_proxy: !config.allow_net.is_empty(),
+            protected_files: ProtectedFiles::new(&config.mounts),
             ..Self::default()
         };
         if run.request.language == Language::Bash {
@@ -78,7 +81,8 @@ impl AccessMonitor {
     }
 
     /// Records a command that is about to start.
-    pub fn record_start(&mut self, spec: &CommandSpec) {
+    pub fn record_start(&mut self, spec: &CommandSpec, projects: &ProjectAccess) {
+        self.protected_files.are_projects_closed = !projects.has_mount();
         // An agent's command sees parts of the mount of projects, and its stack traces name them.
         let extra_mounts = spec.extra_mounts.iter().map(|mount| &mount.guest);
         for path in extra_mounts.chain(&spec.workspace_links) {
@@ -152,7 +156,8 @@ impl AccessMonitor {
         let mut sample = std::mem::take(&mut evidence.output_start);
         sample.extend(&evidence.output_end);
         let output = String::from_utf8_lossy(&sample);
-        let mounts = self.mount_warning(&evidence, &output);
+        let protected = self.protected_files.take_warning(&output);
+        let mounts = self.mount_warning(&evidence, &output).or(protected);
         (
             mounts.or_else(|| read_only_warning(&output)),
             self.network_warning(&evidence, &output),
@@ -160,6 +165,7 @@ impl AccessMonitor {
     }
 
     fn record_request(&mut self, text: &str) {
+        self.protected_files.record_request(text);
         let names = self.hidden_mounts.iter();
         let requested = names.filter(|name| refers_to(text, name));
         self.evidence.requested_mounts.extend(requested.cloned());
@@ -227,7 +233,7 @@ fn read_only_warning(output: &str) -> Option<String> {
     Some(warning.to_owned())
 }
 
-fn has_any(text: &str, lower_case_phrases: &[&str]) -> bool {
+pub(super) fn has_any(text: &str, lower_case_phrases: &[&str]) -> bool {
     let text = text.to_ascii_lowercase();
     lower_case_phrases
         .iter()
@@ -235,7 +241,7 @@ fn has_any(text: &str, lower_case_phrases: &[&str]) -> bool {
 }
 
 /// Whether `text` has a path in the mount `name`, or the directory of all mounts, as in `ls /mnt/*`.
-fn refers_to(text: &str, name: &str) -> bool {
+pub(super) fn refers_to(text: &str, name: &str) -> bool {
     let is_name_part = |character: char| character.is_alphanumeric() || "_-.".contains(character);
     text.match_indices(MOUNT_ROOT).any(|(start, _)| {
         let before = &text[..start];

@@ -556,7 +556,7 @@ impl LiveCommands {
         if self.has_data_link {
             crate::run::data_link::add_to_command(&mut spec, config);
         }
-        self.access().record_start(&spec);
+        self.access().record_start(&spec, &workspace.projects);
         Ok(spec)
     }
 

@@ -16,6 +16,7 @@ mod packs;
 mod process;
 mod project_mounts;
 mod project_path;
+mod protected_files;
 mod protocol;
 pub(super) mod script;
 mod wake;

@@ -171,7 +171,7 @@ impl Process {
         );
         self.streams.send_modify(|streams| {
             // Most programs hide the reason that the proxy gave.
-            for denial in &finished.denied_connections {
+            for denial in finished.denied_connections.iter().chain(&finished.mount_notices) {
                 streams.push(messages_fd, format!("{denial}\n").as_bytes());
             }
             let mut end = CommandEnd::default();

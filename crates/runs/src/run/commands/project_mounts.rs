@@ -11,6 +11,8 @@ use common::config::{CommandsConfig, ProjectAccess};
 /// time of `pyproject.toml`, which no copy can preserve.
 const UV_NO_SYNC: &str = "UV_NO_SYNC";
 
+const PROJECTS: &str = "/mnt/projects";
+
 /// Covers each view of the projects directory, and mounts the readable projects again. A project that is created
 /// while the command runs therefore stays hidden. Then redirects the path of the workspace's own `project`.
 pub(super) async fn arrange(
@@ -25,7 +27,14 @@ pub(super) async fn arrange(
             .entry(UV_NO_SYNC.to_owned())
             .or_insert_with(|| "1".to_owned());
     }
-    let views = host_views(config);
+    let mut views = host_views(config);
+    if !access.has_mount() {
+        let is_closed = |mount: &ExtraMount| Path::new(&mount.guest).starts_with(PROJECTS);
+        spec.extra_mounts.retain(|mount| !is_closed(mount));
+        let closed = views.extract_if(.., |view| is_closed(view));
+        spec.hidden_directories
+            .extend(closed.map(|view| view.guest));
+    }
     let restricted = spawn_blocking(move || -> io::Result<CommandSpec> {
         if let Some(root) = access.restricted_root() {
             spec.extra_mounts

@@ -4,7 +4,7 @@ use common::config::ProjectAccess;
 use stored_data::blobs::PACK_BYTES_MAX;
 
 use super::root::{EntryMetadata, Root};
-use super::{Action, OmittedEntries, Request};
+use super::{Action, OmittedEntries, OwnCopies, Request};
 use crate::workspace::{Failure, Workspaces};
 
 /// The mounts as one caller sees them. Paths are relative to `/mnt`, and methods block.
@@ -27,10 +27,8 @@ impl MountedFiles {
     fn open(&self, path: &str) -> Result<(Root, String), Failure> {
         let request = request(path, Action::Stat);
         let (mount, path) = self.workspaces.0.mounts.find(&request)?;
-        Ok((
-            Root::open(&mount.directory)?.restricted_to(&self.access),
-            path.to_owned(),
-        ))
+        let root = self.workspaces.0.mounts.open(mount, &self.access)?;
+        Ok((root, path.to_owned()))
     }
 
     pub fn stat(&self, path: &str) -> Result<EntryMetadata, Failure> {
@@ -81,7 +79,7 @@ impl MountedFiles {
         self.workspaces
             .0
             .mounts
-            .changed_by(&request(path, Action::MayWrite))
+            .changed_by(&request(path, Action::MayWrite { is_replacing: true }))
             .map(drop)
     }
 
@@ -95,7 +93,8 @@ impl MountedFiles {
             }
         }
         root.make_file(&path, 0o644, false)?;
-        root.write(&path, Some(0), contents)?;
-        root.resize(&path, contents.len() as u64)
+        let copies = OwnCopies::default();
+        root.write(&path, Some(0), contents, &copies)?;
+        root.resize(&path, contents.len() as u64, &copies)
     }
 }

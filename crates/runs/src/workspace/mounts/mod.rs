@@ -1,17 +1,20 @@
 //! Host directories that code can access under `/mnt`. All operations do blocking I/O.
 
+mod databases;
 mod direct;
 mod omitted;
 mod root;
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use commands::protection::GitCache;
 use common::config::{Mount, ProjectAccess};
 use rustix::io::Errno;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+pub(crate) use self::databases::OwnCopies;
 pub(crate) use self::direct::MountedFiles;
 pub(crate) use self::omitted::OmittedEntries;
 pub(crate) use self::root::EntryMetadata;
@@ -23,6 +26,7 @@ pub(super) struct Mounts {
     mounts: Vec<Mount>,
     /// This node's name. `None` when running standalone.
     node: Option<String>,
+    git: Arc<GitCache>,
 }
 
 /// A file operation that code requests on a mount.
@@ -45,7 +49,11 @@ enum Action {
         position: u64,
         length: u64,
     },
-    MayWrite,
+    MayWrite {
+        /// Whether the file is about to be emptied. Older engines do not say.
+        #[serde(default)]
+        is_replacing: bool,
+    },
     /// Appends if `position` is `None`.
     Write {
         position: Option<u64>,
@@ -77,7 +85,18 @@ enum Action {
 
 impl Mounts {
     pub fn new(mounts: Vec<Mount>, node: Option<String>) -> Self {
-        Self { mounts, node }
+        Self {
+            mounts,
+            node,
+            git: Arc::default(),
+        }
+    }
+
+    fn open(&self, mount: &Mount, access: &ProjectAccess) -> Result<Root, Failure> {
+        if mount.holds_projects() && !access.has_mount() {
+            return Err(Failure::protected(ProjectAccess::MOUNT_CLOSED));
+        }
+        Ok(Root::open(mount, &self.git)?.restricted_to(access))
     }
 
     pub(crate) fn has_writable(&self) -> bool {
@@ -100,7 +119,7 @@ impl Mounts {
             );
             return Err(Failure::new("EROFS", why));
         }
-        Ok(Some(mount).filter(|_| !matches!(request.action, Action::MayWrite)))
+        Ok(Some(mount).filter(|_| !matches!(request.action, Action::MayWrite { .. })))
     }
 
     /// Performs a request. The caller must first check it with [`Mounts::changed_by`].
@@ -110,13 +129,31 @@ impl Mounts {
         body: &[u8],
         access: &ProjectAccess,
         omitted: &Mutex<OmittedEntries>,
+        copies: &OwnCopies,
+    ) -> Result<(Value, Bytes), Failure> {
+        let answered = self.perform(request, body, access, omitted, copies);
+        answered.inspect_err(|failure| {
+            if failure.is_protection {
+                let mut omitted = omitted.lock().unwrap_or_else(PoisonError::into_inner);
+                omitted.add_refusal(&failure.message);
+            }
+        })
+    }
+
+    fn perform(
+        &self,
+        request: &Request,
+        body: &[u8],
+        access: &ProjectAccess,
+        omitted: &Mutex<OmittedEntries>,
+        copies: &OwnCopies,
     ) -> Result<(Value, Bytes), Failure> {
         let reply = |found: Value| json!({"node": self.node, "found": found});
         if request.path.is_empty() && matches!(request.action, Action::List) {
             return Ok((reply(json!(self.list(access))), Bytes::new()));
         }
         let (mount, path) = self.find(request)?;
-        let root = Root::open(&mount.directory)?.restricted_to(access);
+        let root = self.open(mount, access)?;
         let (mut found, mut bytes) = (Value::Null, Vec::new());
         match request.action {
             Action::Stat => found = json!(root.stat(path)?),
@@ -133,9 +170,9 @@ impl Mounts {
                 return Ok((reply, Bytes::new()));
             }
             Action::Read { position, length } => bytes = root.read(path, position, length)?,
-            Action::MayWrite => {}
-            Action::Write { position } => root.write(path, position, body)?,
-            Action::Resize { size } => root.resize(path, size)?,
+            Action::MayWrite { is_replacing } => root.may_write(path, is_replacing)?,
+            Action::Write { position } => root.write(path, position, body, copies)?,
+            Action::Resize { size } => root.resize(path, size, copies)?,
             Action::MakeFile { mode, is_new } => root.make_file(path, mode, is_new)?,
             Action::MakeDirectory { mode } => root.make_directory(path, mode)?,
             Action::Remove { is_directory } => root.remove(path, is_directory)?,
@@ -153,13 +190,7 @@ impl Mounts {
     }
 
     fn list(&self, access: &ProjectAccess) -> Vec<(&str, EntryMetadata)> {
-        let facts = |mount: &Mount| {
-            Root::open(&mount.directory)
-                .ok()?
-                .restricted_to(access)
-                .stat(".")
-                .ok()
-        };
+        let facts = |mount: &Mount| self.open(mount, access).ok()?.stat(".").ok();
         let mounts = self.mounts.iter();
         mounts
             .filter_map(|mount| Some((&mount.name[..], facts(mount)?)))

@@ -1,4 +1,4 @@
-//! The entries that listings of mounts have left out, because a workspace has only UTF-8 names.
+//! What mounts have withheld from a run: entries whose names are not UTF-8, and protected files.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -11,6 +11,8 @@ const NAMED_MAX: usize = 5;
 pub struct OmittedEntries {
     paths: BTreeSet<PathBuf>,
     has_more: bool,
+    /// Python and libraries such as dotenv drop the message of an error, which has the remedy.
+    refusals: BTreeSet<String>,
 }
 
 impl OmittedEntries {
@@ -26,9 +28,21 @@ impl OmittedEntries {
         }
     }
 
+    pub(super) fn add_refusal(&mut self, message: &str) {
+        if self.refusals.len() < NAMED_MAX {
+            self.refusals.insert(message.to_owned());
+        }
+    }
+
+    /// Returns the messages of the first few refusals since the last call.
+    pub fn take_refusals(&mut self) -> BTreeSet<String> {
+        std::mem::take(&mut self.refusals)
+    }
+
     /// Returns the warning, if any entry was omitted since the last call.
     pub fn take_warning(&mut self) -> Option<String> {
-        let Self { paths, has_more } = std::mem::take(self);
+        let paths = std::mem::take(&mut self.paths);
+        let has_more = std::mem::take(&mut self.has_more);
         let paths: Vec<_> = paths.iter().map(|path| format!("{path:?}")).collect();
         let more = if has_more { " and more" } else { "" };
         (!paths.is_empty()).then(|| {

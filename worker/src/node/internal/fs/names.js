@@ -22,7 +22,8 @@ const PERMISSIONS = 0o7777;
 
 const access = onPath("access", (path, mode) => {
   const node = get(path, FOLLOW);
-  if (node.mounted !== null && (mode & constants.W_OK) !== 0) mounts.change(node, { do: "may_write" });
+  if (node.mounted !== null && (mode & constants.W_OK) !== 0) mounts.change(node, { do: "may_write", is_replacing: true });
+  if (node.mounted !== null && (mode & constants.R_OK) !== 0) mounts.requireReadable(node);
   // All else may be read and written by the only user there is.
   const isProgram = node.entries !== null || (node.mode & 0o111) !== 0;
   if ((mode & constants.X_OK) !== 0 && !isProgram) throw EACCES;

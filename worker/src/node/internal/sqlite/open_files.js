@@ -5,7 +5,7 @@ const { JournalWriter, isHot } = require("internal:sqlite/rollback_journal");
 const contents = require("internal:workspace/contents");
 const { LOG_SUFFIX, attach, markChanged } = require("internal:workspace/database_logs");
 const descriptors = require("internal:workspace/descriptors");
-const { EBADF, EBUSY, because } = require("internal:workspace/failures");
+const { EBADF, EBUSY, EROFS, because } = require("internal:workspace/failures");
 const { touch } = require("internal:workspace/nodes");
 const { FOLLOW, find, get } = require("internal:workspace/paths");
 const { add, removeFile } = require("internal:workspace/tree");
@@ -39,6 +39,7 @@ const MODE = 0o644;
 const JOURNAL_SUFFIX = "-journal";
 const CHANGED = because(EBUSY, "another program changed the database while it was locked; end all transactions and retry, or reopen it");
 const UNFINISHED = because(EBUSY, "the database has an unfinished transaction that this connection cannot roll back; reopen it");
+const MOUNTED = because(EROFS, "SQLite cannot lock a file on a mount; change a copy in /workspace and copy it back, or use a shell command");
 
 /** By descriptor. @type {Map<number, OpenFile>} */
 const files = new Map();
@@ -199,6 +200,8 @@ exports.lock = (fd, isFirst) => {
 /** @param {string} path @param {number} flags @param {boolean} isLog */
 exports.open = (path, flags, isLog) => {
   const isReadOnly = (flags & O_RDWR) === 0;
+  // SQLite then opens the file read-only.
+  if (!isReadOnly && find(path, FOLLOW).directory.mounted !== null) throw MOUNTED;
   const databasePath = path.slice(0, -LOG_SUFFIX.length);
   const database = isLog ? find(databasePath, FOLLOW).node : undefined;
   if (database?.mounted && isReadOnly) {

@@ -24,7 +24,7 @@ const DROPPED_BYTES_MIN = 1024;
  * @property {number} held
  * @property {Uint8Array[]} pieces
  * @property {import("./extents").Extent[] | null} packed
- * @property {{ read: Function, write: Function, resize: Function } | null} elsewhere
+ * @property {{ read: Function, write: Function, resize: Function, isSecret: boolean } | null} elsewhere
  */
 
 /** Bytes of all files, and those of them that are in memory. */

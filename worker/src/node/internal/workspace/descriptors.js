@@ -70,7 +70,8 @@ exports.open = (path, flags, mode) => {
   if (node.target !== null) throw ELOOP;
   if (node.entries === null && (flags & O_DIRECTORY) !== 0) throw ENOTDIR;
   if (node.entries !== null && (flags & (ACCESS | O_TRUNC)) !== 0) throw EISDIR;
-  if (node.mounted !== null && (flags & ACCESS) !== 0) mounts.change(node, { do: "may_write" });
+  if (node.mounted !== null && (flags & ACCESS) !== 0) mounts.change(node, { do: "may_write", is_replacing: (flags & O_TRUNC) !== 0 });
+  if (node.mounted !== null) mounts.requireReadable(node);
   if ((flags & O_TRUNC) !== 0) {
     discardLog(node, path);
     resize(node.contents, 0);
@@ -155,6 +156,7 @@ exports.copyFile = (from, to, isNew) => {
     if (find(to, FOLLOW).node !== undefined && isNew) throw EEXIST;
     throw EISDIR;
   }
+  if (source.mounted !== null) mounts.requireReadable(source);
   const fd = exports.open(to, O_WRONLY | O_CREAT | (isNew ? O_EXCL : 0), source.mode & 0o7777);
   try {
     const { node } = opened(fd);

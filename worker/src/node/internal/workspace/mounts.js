@@ -58,8 +58,9 @@ const entriesOf = (directory) => ({
   },
 });
 
-/** The bytes of a file, in the way of `contents`. Position `null` is its end. @param {string} path */
-const fileAt = (path) => ({
+/** The bytes of a file, in the way of `contents`. Position `null` is its end. @param {string} path @param {boolean} isSecret */
+const fileAt = (path, isSecret) => ({
+  isSecret,
   read(position, target) {
     for (let done = 0; ;) {
       const part = target.subarray(done, done + PACK_BYTES_MAX);
@@ -88,7 +89,7 @@ const nodeOf = (directory, name, facts) => {
   const node = uncounted(facts.mode, null, facts.target, null);
   Object.assign(node, { parent: directory, name, mounted: pathOf({ directory, name }), log: undefined });
   if ((facts.mode & KIND) === DIRECTORY) node.entries = entriesOf(node);
-  else if (facts.target === null) node.contents = { ...empty(), elsewhere: fileAt(node.mounted) };
+  else if (facts.target === null) node.contents = { ...empty(), elsewhere: fileAt(node.mounted, facts.is_secret === true) };
   else if (facts.leads_out) node.refusal = LEADS_OUT;
   return learn(node, facts);
 };
@@ -97,6 +98,11 @@ exports.entriesOf = entriesOf;
 
 /** What an open file has come to. @param {Node} node */
 exports.refresh = (node) => learn(node, call(node.mounted, { do: "stat" }).reply.found);
+
+/** Fails for a protected file when it is opened, and not only at the first read. @param {Node} node */
+exports.requireReadable = (node) => {
+  if (node.contents?.elsewhere?.isSecret) call(node.mounted, { do: "read", position: 0, length: 0 });
+};
 
 /** Does something to what has a name, or is to have it. @param {Place} place @param {object} what */
 exports.changeName = (place, what) => void call(pathOf(place), what);

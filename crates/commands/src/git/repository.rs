@@ -17,24 +17,25 @@ use gix_config::path::interpolate;
 use sha2::{Digest as _, Sha256};
 
 /// Maximum size of a file of ignore rules.
-pub(super) const RULES_BYTES_MAX: u64 = 4 << 20;
+pub const RULES_BYTES_MAX: u64 = 4 << 20;
 /// Maximum size of a workspace's index.
-pub(super) const INDEX_BYTES_MAX: u64 = 64 << 20;
+pub const INDEX_BYTES_MAX: u64 = 64 << 20;
 /// Maximum size of a workspace's index in version 4, whose paths can expand to the square of that size.
 const COMPRESSED_INDEX_BYTES_MAX: usize = 128 << 10;
 
 /// The settings of one working tree.
 #[derive(Default)]
-pub(super) struct Repository {
+pub struct Repository {
     /// The absolute paths in the index.
     pub tracked: BTreeSet<PathBuf>,
     /// The contents of the user's and the repository's exclude files, in order of rising precedence.
     pub excludes: Vec<Vec<u8>>,
+    /// The value of `core.ignoreCase`.
     pub ignores_case: bool,
 }
 
 /// Reads a small file. As for git, one that cannot be read is empty.
-pub(super) fn read_optional(path: &Path) -> Vec<u8> {
+pub fn read_optional(path: &Path) -> Vec<u8> {
     let mut bytes = Vec::new();
     let file = File::options()
         .read(true)
@@ -47,7 +48,7 @@ pub(super) fn read_optional(path: &Path) -> Vec<u8> {
 }
 
 /// Finds the git directory of a working tree. In a submodule or a linked worktree, `.git` is a file that names it.
-pub(super) fn git_directory(tree: &Path) -> Option<PathBuf> {
+pub fn git_directory(tree: &Path) -> Option<PathBuf> {
     let mut directory = tree.join(".git");
     if directory.is_file() {
         let pointer = read_optional(&directory);
@@ -58,13 +59,21 @@ pub(super) fn git_directory(tree: &Path) -> Option<PathBuf> {
     directory.join("HEAD").exists().then_some(directory)
 }
 
-pub(super) fn variable(name: &str) -> Option<PathBuf> {
+/// The directory with the settings and hooks that all worktrees of a repository share.
+pub fn common_directory(git_directory: &Path) -> PathBuf {
+    let relative = read_optional(&git_directory.join("commondir"));
+    git_directory.join(OsStr::from_bytes(relative.trim_ascii()))
+}
+
+/// A path from the node's environment.
+pub fn variable(name: &str) -> Option<PathBuf> {
     std::env::var_os(name)
         .filter(|value| !value.is_empty())
         .map(PathBuf::from)
 }
 
-pub(super) fn index_options() -> gix_index::decode::Options {
+/// The limits for decoding an index.
+pub fn index_options() -> gix_index::decode::Options {
     gix_index::decode::Options {
         thread_limit: Some(1),
         alloc_limit_bytes: Some(4 * INDEX_BYTES_MAX as usize),
@@ -80,7 +89,7 @@ fn index_paths(index: &gix_index::State, tree: &Path) -> BTreeSet<PathBuf> {
 }
 
 /// The paths in an index from a workspace. Any code may have written it, so one that is malformed tracks nothing.
-pub(super) fn workspace_index(bytes: &[u8]) -> BTreeSet<PathBuf> {
+pub fn workspace_index(bytes: &[u8]) -> BTreeSet<PathBuf> {
     if bytes.starts_with(b"DIRC\0\0\0\x04") && bytes.len() > COMPRESSED_INDEX_BYTES_MAX {
         return BTreeSet::new();
     }
@@ -104,10 +113,7 @@ pub(super) fn workspace_index(bytes: &[u8]) -> BTreeSet<PathBuf> {
 impl Repository {
     /// Reads the settings of a working tree. Without a git directory, only those of the node's user apply.
     pub fn open(tree: &Path, git_directory: Option<&Path>) -> io::Result<Self> {
-        let common = git_directory.map(|directory| {
-            let relative = read_optional(&directory.join("commondir"));
-            directory.join(OsStr::from_bytes(relative.trim_ascii()))
-        });
+        let common = git_directory.map(common_directory);
         let config = configuration(git_directory, common.as_deref())?;
         let user_excludes =
             user_file(config.path("core.excludesFile"), "git/ignore").map(|path| tree.join(path));
@@ -144,7 +150,7 @@ impl Repository {
 }
 
 /// Locates the file that a setting names, or else its default in the user's configuration directory.
-pub(super) fn user_file(setting: Option<gix_config::Path>, default: &str) -> Option<PathBuf> {
+pub fn user_file(setting: Option<gix_config::Path>, default: &str) -> Option<PathBuf> {
     let home = variable("HOME");
     match setting {
         Some(path) => path.interpolate(path_context(home.as_deref())).ok(),
@@ -162,7 +168,7 @@ fn path_context(home: Option<&Path>) -> interpolate::Context<'_> {
 }
 
 /// Reads the configuration that git would use if the node's user ran it.
-pub(super) fn configuration(
+pub fn configuration(
     git_directory: Option<&Path>,
     common: Option<&Path>,
 ) -> io::Result<gix_config::File> {

@@ -7,7 +7,7 @@ import threading
 from pathlib import Path
 from textwrap import indent
 
-from tests.harness.testbed import ROOT, TIMEOUT_SECS, Node
+from tests.harness.testbed import ROOT, TIMEOUT_SECS, Node, wait_until
 
 from . import fixtures
 from .fixtures import PythonNode, PythonTest, services_config
@@ -185,6 +185,22 @@ class Cancellation(PythonTest):
                 report, _ = self.cancel(*self.start(self.alice, "import asyncio\n" + code))
                 self.assertEqual([(self.node.mount / name).exists() for name in (pay, undo)], [False, True], report)
                 self.assertIn(f"were not sent: {named}", str(report["warnings"]))
+
+    def test_a_running_command_is_killed(self):
+        started, undo = fixtures.unique(), fixtures.unique()
+        code = f"""
+import subprocess
+sleep(1)
+try:
+    subprocess.run("touch /mnt/data/{started}; sleep 3600", shell=True)
+finally:
+    subprocess.run(["touch", "/mnt/data/{undo}"])
+"""
+        task = self.alice.task(code)
+        wait_until("the command", (self.node.mount / started).exists)
+        report, _ = self.cancel(task, f"/{started}")
+        self.assertTrue((self.node.mount / undo).exists(), report)
+        self.assertIn("a running command", str(report["warnings"]))
 
     def test_a_response_that_leads_into_finally_is_followed_by_the_clean_up(self):
         programs = {

@@ -50,6 +50,8 @@ pub(super) struct LiveCommands {
     /// Locked after `state`, if both are held.
     pub access: Mutex<AccessMonitor>,
     pub state: Mutex<LiveState>,
+    /// Ends the current or next `Poll` early.
+    pub poll_interrupt: tokio::sync::Notify,
 }
 
 #[derive(Default)]
@@ -614,7 +616,10 @@ impl LiveCommands {
     ) -> Result<Reply, CommandFailure> {
         let process = self.process(id)?;
         let wait = wait_ms.map_or(Duration::MAX, Duration::from_millis);
-        let _ = tokio::time::timeout(wait, process.ready(interest)).await;
+        tokio::select! {
+            _ = tokio::time::timeout(wait, process.ready(interest)) => {}
+            () = self.poll_interrupt.notified() => {}
+        }
         let position = self
             .state()
             .running

@@ -87,6 +87,7 @@ impl RunCommands {
             (_, Some(commands)) => match commands.require_role(run.request) {
                 Err(error) => Mode::Refused(error),
                 Ok(()) => Mode::Live(Arc::new(LiveCommands {
+                    poll_interrupt: tokio::sync::Notify::new(),
                     node: Arc::clone(commands),
                     admission: Arc::clone(&node.admission),
                     memory: node.memory.clone(),
@@ -165,6 +166,13 @@ impl RunCommands {
     /// Whether a command is using the run's slot or another one.
     pub fn is_running(&self) -> bool {
         self.live().is_some_and(LiveCommands::is_running)
+    }
+
+    /// Makes code that is blocked on a command ask for it again, so that a cancellation can refuse to let it continue.
+    pub fn interrupt_poll(&self) {
+        if let Some(commands) = self.live() {
+            commands.poll_interrupt.notify_one();
+        }
     }
 
     /// The CPU time that the run's commands have used so far.
@@ -296,12 +304,15 @@ async fn parse(json: String) -> std::io::Result<Request> {
     })
 }
 
-/// Names the command that a blocking call is about to start, if any.
+/// Names the command that a blocking call is about to start or to wait for, if any.
 pub(super) fn effect_of(call: &BlockingCall) -> Option<String> {
     match serde_json::from_str::<Request>(&call.request).ok()? {
         Request::Open {
             command, purpose, ..
         } if purpose != Purpose::Refresh => Some(format!("command {:.200}", command.program)),
+        Request::Poll { wait_ms, .. } if wait_ms != Some(0) => {
+            Some("the rest of a running command".to_owned())
+        }
         _ => None,
     }
 }

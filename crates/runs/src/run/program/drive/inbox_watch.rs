@@ -141,6 +141,7 @@ impl Program<'_> {
         self.pending_calls.table().apply_claims(program);
         if program.cancelling {
             self.pending_calls.table().cancel();
+            self.guard.record.context.commands.interrupt_poll();
         }
         self.inbox_version.store(program.news, Ordering::Relaxed);
         Ok(())

@@ -53,6 +53,29 @@ async fn run_agent(person: &Person, request: Value) -> (String, Value) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_projects_are_closed_to_owners_without_agents() {
+    if !crate::support::can_run_commands() {
+        return;
+    }
+    let models = StandIn::start(json!({})).await;
+    let config = "[agents]\nowners = ['alice']\n[commands]\nmounts = ['projects']";
+    let (server, _files) = start_node(&models, config).await;
+    let file = "/mnt/projects/shop/node_modules/a";
+    for (name, may_run_agents) in [("alice", true), ("bob", false)] {
+        let person = server.person(name, &[]).await;
+        for request in [
+            json!({"code": format!("require('fs').readFileSync('{file}', 'utf8')")}),
+            json!({"code": format!("cat {file}"), "language": "bash"}),
+        ] {
+            let reply = person.succeeds("POST /api/exec", request).await;
+            let is_read = reply.to_string().contains("shop-contents");
+            let has_remedy = reply["warnings"].to_string().contains("`owners`");
+            assert_eq!((is_read, !has_remedy), (may_run_agents, may_run_agents), "{reply}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_readers_reach_a_project() {
     if !crate::support::can_run_commands() {
         return;

@@ -6,6 +6,7 @@ mod conflicts;
 mod databases;
 mod failures;
 mod kept;
+mod mounts;
 mod options;
 mod output;
 mod packs;

@@ -103,6 +103,7 @@ async fn rejects_invalid_mount_at_startup() {
         ("a/b=.", "letters"),
         ("a=.,a=.", "another"),
         ("a=nowhere", "no such"),
+        ("a=.:allow=../b", "inside the directory"),
     ] {
         let ended = run_program(program().args(["--http-port", "0", "--mount", mount])).await;
         assert!(

@@ -167,6 +167,41 @@ class Files(SessionTest):
         self.assertEqual((self.node.mount / self.session).read_text(), "host")
         self.assertEqual((directory / "file").read_text(), "host")
 
+    def test_protected_files_of_a_mount(self) -> None:
+        directory = self.node.mount / self.session
+        (directory / ".git/hooks").mkdir(parents=True)
+        (directory / ".env").write_text("KEY=secret")
+        code = f"""
+            import shutil
+            os.chdir("/mnt/data/{self.session}")
+            assert os.path.isfile(".env")
+            [errno_of(open, ".env"), errno_of(shutil.copy, ".env", "/tmp/a"), errno_of(os.rename, ".env", "a"),
+             errno_of(open, ".git/hooks/pre-commit", "w"), errno_of(os.rename, ".git", "a")]
+        """
+        reply = self.alice.run(ERRNO + dedent(code))
+        self.assertEqual(reply["result"], ["EACCES"] * 5)
+        self.assertIn(f":allow={self.session}/.env", str(reply["warnings"]))
+
+    def test_sqlite_cannot_write_through_a_transaction_on_a_mount(self) -> None:
+        for mode in "delete", "wal":
+            name = f"{self.session}-{mode}.db"
+            with self.subTest(mode), contextlib.closing(sqlite3.connect(self.node.mount / name, isolation_level=None)) as host:
+                host.executescript(f"pragma journal_mode = {mode}; create table t(n); insert into t values (1); begin; insert into t values (2)")
+                code = f"""
+                    import sqlite3
+                    db = sqlite3.connect("/mnt/data/{name}", autocommit=True)
+                    outcome = [db.execute("select sum(n) from t").fetchone()[0]]
+                    try:
+                        db.execute("insert into t values (4)")
+                    except sqlite3.OperationalError as error:
+                        outcome.append(str(error))
+                    db.close()
+                    outcome
+                """
+                self.assertEqual(self.python(code), [1, "attempt to write a readonly database"])
+                host.execute("commit")
+                self.assertEqual(host.execute("select sum(n) from t").fetchone(), (3,))
+
     def test_sqlite_databases_are_shared(self):
         for mode in "delete", "wal":
             with self.subTest(mode):

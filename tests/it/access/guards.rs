@@ -70,7 +70,11 @@ async fn the_projects_are_closed_to_owners_without_agents() {
             let reply = person.succeeds("POST /api/exec", request).await;
             let is_read = reply.to_string().contains("shop-contents");
             let has_remedy = reply["warnings"].to_string().contains("`owners`");
-            assert_eq!((is_read, !has_remedy), (may_run_agents, may_run_agents), "{reply}");
+            assert_eq!(
+                (is_read, !has_remedy),
+                (may_run_agents, may_run_agents),
+                "{reply}"
+            );
         }
     }
 }

@@ -10,7 +10,8 @@ use super::{ShellNode, bash_with};
 use crate::support::{can_run_commands, run, wait_until};
 
 const SECRET: &str = "hunter2";
-const TRY: &str = "var tried = (call) => { try { call(); return 'done' } catch (error) { return error.code } };";
+const TRY: &str =
+    "var tried = (call) => { try { call(); return 'done' } catch (error) { return error.code } };";
 /// A repository with a remote, a nested one, husky's layout, and `.env` files under several names.
 const PROJECT: &str = r#"
     git init -q --bare remote.git
@@ -102,7 +103,9 @@ async fn code_cannot_read_secrets_or_change_what_git_runs() {
         );
         assert_eq!(shell.js("s", &code).await, json!([]), "{call}");
         let script = format!("for path in {paths}; do {command} 2>/dev/null && echo $path; done");
-        let reply = shell.bash("s", &format!("{{ {script}; }} 2>/dev/null")).await;
+        let reply = shell
+            .bash("s", &format!("{{ {script}; }} 2>/dev/null"))
+            .await;
         assert_eq!(reply["output"], "", "{command}: {reply}");
     }
     let others = "[() => fs.mkdirSync('/mnt/p/app/.git'), () => fs.writeFileSync('/mnt/p/app/.GIT', 'gitdir: a'),
@@ -126,9 +129,15 @@ async fn code_cannot_read_secrets_or_change_what_git_runs() {
         git commit -qm second && git switch -qc topic && git status --porcelain";
     assert_eq!(shell.output("s", work).await, "KEY=\nKEY=\n");
     let reply = shell.bash("s", "git push -u origin topic").await;
-    assert!(mentions(&reply, "warnings", ":allow=.git/config"), "{reply}");
+    assert!(
+        mentions(&reply, "warnings", ":allow=.git/config"),
+        "{reply}"
+    );
     let pushed = host.shell("git -C remote.git log -p topic").await;
-    assert!(pushed.contains("app/a") && !pushed.contains(SECRET), "{pushed}");
+    assert!(
+        pushed.contains("app/a") && !pushed.contains(SECRET),
+        "{pushed}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -138,7 +147,8 @@ async fn a_mount_can_name_protected_paths() {
     }
     let host = Host::new(PROJECT).await;
     let shell = host.mounted("p", ":rw:allow=app:allow=.git/config").await;
-    let script = "cd /mnt/p && git push -qu origin main && cat app/.env.local && ! cat .env 2>/dev/null &&
+    let script =
+        "cd /mnt/p && git push -qu origin main && cat app/.env.local && ! cat .env 2>/dev/null &&
         ! touch .git/hooks/pre-commit 2>/dev/null && git config branch.main.remote";
     let output = shell.output("s", script).await;
     assert_eq!(output, format!("KEY={SECRET}\norigin\n"));
@@ -177,7 +187,10 @@ async fn protection_follows_the_changes_of_the_host() {
     if !can_run_commands() {
         return;
     }
-    let host = Host::new("git init -q; echo KEY=old >.env; touch -d yesterday .env; git add .env; git commit -qm a").await;
+    let host = Host::new(
+        "git init -q; echo KEY=old >.env; touch -d yesterday .env; git add .env; git commit -qm a",
+    )
+    .await;
     let shell = host.mounted("p", ":rw").await;
     let kept = json!({"keep_processes": true});
     let start = "cd /mnt/p; git status --porcelain; sleep 600 &";
@@ -189,16 +202,21 @@ async fn protection_follows_the_changes_of_the_host() {
     for session in ["s", "other"] {
         let reply = shell.bash(session, attempt).await;
         assert!(!mentions(&reply, "output", SECRET), "{reply}");
-        assert!(mentions(&reply, "output", "c/b/.env: Permission"), "{reply}");
+        assert!(
+            mentions(&reply, "output", "c/b/.env: Permission"),
+            "{reply}"
+        );
         assert_eq!(mentions(&reply, "processes", "sleep"), session == "s");
     }
     assert!(!host.shell("cat .git/config").await.contains("changed"));
 
     // An editor replaces the file while a command runs.
-    let waiting = "cd /mnt/p; touch started; until [ -e replaced ] && [ ! -r .env ]; do sleep 0.05; done";
+    let waiting =
+        "cd /mnt/p; touch started; until [ -e replaced ] && [ ! -r .env ]; do sleep 0.05; done";
     let replace = async {
         wait_until("the command", async || host.path("started").exists()).await;
-        host.shell("echo KEY=new >new; mv new .env; touch replaced").await;
+        host.shell("echo KEY=new >new; mv new .env; touch replaced")
+            .await;
     };
     tokio::join!(shell.output("other", waiting), replace);
 }
@@ -226,12 +244,18 @@ async fn projects_omit_ignored_files() {
     let script = format!("cd /mnt/projects/shop; cat {paths} 2>/dev/null");
     let expected = "EACCES EACCES EACCES EACCES done done done";
     assert_eq!(shell.js("s", &read).await, expected);
-    assert_eq!(shell.bash("s", &script).await["output"], "public\n".repeat(3));
+    assert_eq!(
+        shell.bash("s", &script).await["output"],
+        "public\n".repeat(3)
+    );
 
     host.shell("echo /a.js >>shop/.gitignore").await;
     let expected = "EACCES EACCES EACCES EACCES EACCES done done";
     assert_eq!(shell.js("s", &read).await, expected);
-    assert_eq!(shell.bash("s", &script).await["output"], "public\n".repeat(2));
+    assert_eq!(
+        shell.bash("s", &script).await["output"],
+        "public\n".repeat(2)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

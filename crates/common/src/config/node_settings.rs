@@ -197,11 +197,12 @@ fn describe_server(server: &ServerConfig, secrets: &[SecretConfig]) -> Value {
 
 fn describe_commands(commands: &CommandsConfig) -> Value {
     let mounts = commands.mounts.iter().map(|mount| {
-        json!([
-            mount.name,
-            canonical_path(&mount.directory),
-            mount.is_writable
-        ])
+        let directory = canonical_path(&mount.directory);
+        // Tasks store the digest, so the description of other mounts must not change.
+        match mount.allowed.is_empty() {
+            true => json!([mount.name, directory, mount.is_writable]),
+            false => json!([mount.name, directory, mount.is_writable, mount.allowed]),
+        }
     });
     let paths = commands.read_only_paths.iter().map(|path| path.display());
     json!([

@@ -35,6 +35,7 @@ FLAGS = (
     f"--s3-bucket={BUCKET}",
     # More log objects bring the archive's next snapshot forward.
     "--s3-archive-ms=100",
+    "--s3-durability=period",
     "--backup-dir=backups",
     "--backup-secs=120",
     "--backup-count=2",

@@ -49,13 +49,14 @@ async fn serve(stream: TcpStream, payments: Payments) -> std::io::Result<()> {
         Some("drop") => return Ok(()),
         Some("stall") => return stream.read_u8().await.map(drop),
         Some("slow") if !path.ends_with("/release") => {
-            wait_until("the release", async || {
+            let release = format!("{path}/release");
+            let is_released = || {
                 let payments = payments.lock().expect("not poisoned");
-                payments
-                    .iter()
-                    .any(|payment| payment.0 == format!("{path}/release"))
-            })
-            .await;
+                payments.iter().any(|payment| payment.0 == release)
+            };
+            while !is_released() {
+                tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+            }
             (200, 4)
         }
         Some("cut") => (200, 100),

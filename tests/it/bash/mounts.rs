@@ -291,14 +291,15 @@ db.close()"
         let attempt = async {
             let begun = host.path(format!("{mode}.begun"));
             wait_until("the transaction", async || begun.exists()).await;
-            let result = shell.js("s", &code).await;
+            let reply = shell.exec(json!({"session": "s", "code": code})).await;
             std::fs::write(host.path(format!("{mode}.tried")), "").expect("a file");
-            result
+            reply
         };
         let script = format!("python3 - <<'END'\n{program}\nEND");
-        let (committed, result) = tokio::join!(host.shell(&script), attempt);
+        let (committed, reply) = tokio::join!(host.shell(&script), attempt);
         let expected = "1 ERR_SQLITE_ERROR ERR_SQLITE_ERROR EACCES EACCES EACCES ERR_SQLITE_ERROR";
-        assert_eq!(result, expected, "{mode}");
+        assert_eq!(reply["result"], expected, "{reply}");
+        assert!(mentions(&reply, "warnings", "shell command"), "{reply}");
         assert_eq!(committed, "2 ok\n", "{mode}");
 
         // The remedies: replace a database that nobody uses, or use a command.

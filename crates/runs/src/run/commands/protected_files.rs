@@ -19,7 +19,7 @@ const REFUSALS: [&str; 7] = [
 ];
 const GIT_WORDS: [&str; 5] = [".git", "hooks", "husky", "config file", "commondir"];
 /// Node.js's dotenv carries on without its file, and at most prints this.
-const DOTENV_WORDS: [&str; 2] = ["dotenv", "injecting env (0)"];
+const DOTENV_WORDS: [&str; 2] = ["dotenv", " env (0) from .env"];
 
 /// The evidence from the commands of one run.
 #[derive(Default)]

@@ -207,7 +207,7 @@ fn unlockable(path: &Path) -> Failure {
     let name = path.file_name().unwrap_or_default().display();
     Failure::protected(format!(
         "the SQLite database {name} is read-only, because JavaScript and Python cannot lock a file on a mount. Use a \
-         shell command, or change a copy in /workspace and then replace the file"
+         shell command, or change a copy in /workspace, delete this file and copy that one back"
     ))
 }
 

@@ -6,6 +6,7 @@ const contents = require("internal:workspace/contents");
 const { LOG_SUFFIX, attach, markChanged } = require("internal:workspace/database_logs");
 const descriptors = require("internal:workspace/descriptors");
 const { EBADF, EBUSY, EROFS, because } = require("internal:workspace/failures");
+const mounts = require("internal:workspace/mounts");
 const { touch } = require("internal:workspace/nodes");
 const { FOLLOW, find, get } = require("internal:workspace/paths");
 const { add, removeFile } = require("internal:workspace/tree");
@@ -197,11 +198,19 @@ exports.lock = (fd, isFirst) => {
   for (const other of files.values()) if (other.node === file.node) endWriting(other);
 };
 
+/** SQLite then opens the file read-only. @param {string} path */
+const refuseMounted = (path) => {
+  const { directory, node } = find(path, FOLLOW);
+  if (directory.mounted === null) return;
+  // SQLite drops this error, but the node's own refusal becomes a warning with the remedy.
+  if (node !== undefined) mounts.change(node, { do: "may_write" });
+  throw MOUNTED;
+};
+
 /** @param {string} path @param {number} flags @param {boolean} isLog */
 exports.open = (path, flags, isLog) => {
   const isReadOnly = (flags & O_RDWR) === 0;
-  // SQLite then opens the file read-only.
-  if (!isReadOnly && find(path, FOLLOW).directory.mounted !== null) throw MOUNTED;
+  if (!isReadOnly) refuseMounted(path);
   const databasePath = path.slice(0, -LOG_SUFFIX.length);
   const database = isLog ? find(databasePath, FOLLOW).node : undefined;
   if (database?.mounted && isReadOnly) {

@@ -62,7 +62,7 @@ const findToOpen = (path, flags, mode) => {
 };
 
 /** Opens a file and gives its descriptor. @param {string} path */
-exports.open = (path, flags, mode) => {
+exports.open = (path, flags, mode, isReplacing = (flags & O_TRUNC) !== 0) => {
   let index = 0;
   while (index < table.length && table[index] !== null) index++;
   if (index === DESCRIPTORS_MAX) throw EMFILE;
@@ -70,7 +70,7 @@ exports.open = (path, flags, mode) => {
   if (node.target !== null) throw ELOOP;
   if (node.entries === null && (flags & O_DIRECTORY) !== 0) throw ENOTDIR;
   if (node.entries !== null && (flags & (ACCESS | O_TRUNC)) !== 0) throw EISDIR;
-  if (node.mounted !== null && (flags & ACCESS) !== 0) mounts.change(node, { do: "may_write", is_replacing: (flags & O_TRUNC) !== 0 });
+  if (node.mounted !== null && (flags & ACCESS) !== 0) mounts.change(node, { do: "may_write", is_replacing: isReplacing });
   if (node.mounted !== null) mounts.requireReadable(node);
   if ((flags & O_TRUNC) !== 0) {
     discardLog(node, path);
@@ -157,7 +157,7 @@ exports.copyFile = (from, to, isNew) => {
     throw EISDIR;
   }
   if (source.mounted !== null) mounts.requireReadable(source);
-  const fd = exports.open(to, O_WRONLY | O_CREAT | (isNew ? O_EXCL : 0), source.mode & 0o7777);
+  const fd = exports.open(to, O_WRONLY | O_CREAT | (isNew ? O_EXCL : 0), source.mode & 0o7777, true);
   try {
     const { node } = opened(fd);
     if (node === source || (node.mounted && source.mounted && node.number === source.number)) return;

@@ -114,7 +114,8 @@ fn refuse_stranger(request: &Request, stranger: &Stranger) -> Response {
     };
     let detail = format!("a valid API key is required, because {stranger}");
     let problem = Problem::new(ErrorCode::Unauthorized, detail).hint(format!(
-        "create one with `mcp-v8 key create NAME --role admin` on the server or in its container, and {usage}; \
+        "create one with `mcp-v8 key create NAME --role admin` on the server or in its container, with its \
+         --directory-path if it has one (a --stateless server needs one for keys), and {usage}; \
          or an operator can {}",
         stranger.alternative()
     ));

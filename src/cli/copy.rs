@@ -127,8 +127,13 @@ impl SessionCopy<'_> {
         query: &str,
         body: Option<Body>,
     ) -> Result<Response<Incoming>, CopyError> {
+        // A proxy may merge two slashes, which would turn an absolute path into a relative one.
+        let (slash, file) = match file.strip_prefix('/') {
+            Some(below_root) => ("/%2F", below_root),
+            None if file.is_empty() => ("", file),
+            None => ("/", file),
+        };
         let names: Vec<_> = file.split('/').map(percent_encode).collect();
-        let slash = if file.is_empty() { "" } else { "/" };
         let path = path(
             &self.session,
             &format!("/files{slash}{}{query}", names.join("/")),

@@ -172,35 +172,33 @@ class Cancellation(PythonTest):
             with self.subTest(code):
                 self.assert_refuses_payment(code)
 
-    def test_only_the_clean_up_has_other_side_effects(self):
+    def test_only_the_clean_up_writes_to_mounts_and_runs_commands(self):
         effects = {
-            "WRITE /mnt/data": "pathlib.Path(f'/mnt/data/{name}').write_text('x')",
-            "command": "subprocess.run(['touch', f'/mnt/data/{name}'], check=True)",
+            "WRITE /mnt/data": "pathlib.Path(f'/mnt/data/{prefix}-{name}').write_text('x'); print(name)",
+            "command": "subprocess.run(['/bin/echo', name], check=True)",
         }
         for named, effect in effects.items():
             with self.subTest(named):
-                pay, undo = fixtures.unique(), fixtures.unique()
-                code = f"import pathlib, subprocess\ndef act(name):\n    {effect}\n"
-                code += f"try:\n    signal('a')\nexcept:\n    act({pay!r})\nfinally:\n    act({undo!r})"
-                report, _ = self.cancel(*self.start(self.alice, "import asyncio\n" + code))
-                self.assertEqual([(self.node.mount / name).exists() for name in (pay, undo)], [False, True], report)
+                code = f"import asyncio, pathlib, subprocess\nprefix = {self.session!r}\ndef act(name):\n    {effect}\n"
+                code += "try:\n    signal('a')\nexcept:\n    act('pay')\nfinally:\n    act('undo')"
+                report, _ = self.cancel(*self.start(self.alice, code))
+                self.assertEqual(report["output"], "undo\n", report)
                 self.assertIn(f"were not sent: {named}", str(report["warnings"]))
+        self.assertEqual([path.name for path in self.node.mount.glob(f"{self.session}-*")], [f"{self.session}-undo"])
 
     def test_a_running_command_is_killed(self):
-        started, undo = fixtures.unique(), fixtures.unique()
-        code = f"""
-import subprocess
-sleep(1)
-try:
-    subprocess.run("touch /mnt/data/{started}; sleep 3600", shell=True)
-finally:
-    subprocess.run(["touch", "/mnt/data/{undo}"])
-"""
+        def is_running():
+            return self.session in subprocess.check_output(["ps", "-eww", "-o", "args"], text=True)
+
+        command = f"sleep 3600; echo {self.session}"
+        code = f"import subprocess\nsleep(1)\ntry:\n    subprocess.run({command!r}, shell=True)\n"
+        code += "finally:\n    subprocess.run(['/bin/echo', 'undo'])"
         task = self.alice.task(code)
-        wait_until("the command", (self.node.mount / started).exists)
-        report, _ = self.cancel(task, f"/{started}")
-        self.assertTrue((self.node.mount / undo).exists(), report)
+        wait_until("the command", is_running)
+        report, _ = self.cancel(task, f"/{self.session}")
+        self.assertEqual(report["output"], "undo\n", report)
         self.assertIn("a running command", str(report["warnings"]))
+        wait_until("the command to end", lambda: not is_running())
 
     def test_a_response_that_leads_into_finally_is_followed_by_the_clean_up(self):
         programs = {

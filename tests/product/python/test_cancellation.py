@@ -268,4 +268,4 @@ class Cancellation(PythonTest):
             for task in waiting, started:
                 report, sent = self.cancel(*task)
                 self.assertEqual(sent, [])
-                self.assertRegex(str(report["warnings"]), "were not sent: POST .*/undo")
+                self.assertRegex(str(report["warnings"]), "were not sent: POST .*/a-1")

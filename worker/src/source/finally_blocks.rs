@@ -38,8 +38,9 @@ impl Regions {
         starts.sort_by_key(|(offset, _)| *offset);
         let (mut bytes, mut units) = (0, 0);
         for (offset, _) in &mut starts {
-            units += code[bytes..*offset].encode_utf16().count();
-            bytes = std::mem::replace(offset, units);
+            let end = code.ceil_char_boundary(*offset);
+            units += code[bytes..end].encode_utf16().count();
+            (bytes, *offset) = (end, units);
         }
         Self(starts)
     }
@@ -86,18 +87,15 @@ impl Collector {
         last.map_or_else(Region::default, |(_, region)| *region)
     }
 
-    fn begin(&mut self, span: Span, region: Region) {
-        self.open.push((span, region));
-        self.starts.push((span.start as usize, region));
-    }
-
     fn begin_function(&mut self, span: Span) {
         self.function_count += 1;
         let region = Region {
             function: self.function_count,
             is_finally: false,
         };
-        self.begin(span, region);
+        self.open.push((span, region));
+        // V8 gives a function's start as the position of the outer code that has just stored the function.
+        self.starts.push((span.start as usize + 1, region));
     }
 
     fn end(&mut self, span: Span) {
@@ -122,7 +120,8 @@ impl<'a> Visit<'a> for Collector {
                     is_finally: true,
                     ..self.current()
                 };
-                self.begin(block.span, region);
+                self.open.push((block.span, region));
+                self.starts.push((block.span.start as usize, region));
             }
             _ => {}
         }

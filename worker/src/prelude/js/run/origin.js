@@ -3,13 +3,14 @@
 // Nothing is examined until the task is cancelled. From then on, the stack shows whether code runs in a `finally` block
 // or a disposal (`../../host/origin.rs`), and whatever clean-up schedules is marked, so that it is clean-up too.
 
-const { Promise, ReflectApply, define, uncurryThis } = internal.primordials;
+const { Map, MapPrototypeGet, MapPrototypeSet, Promise, ReflectApply, define, uncurryThis } = internal.primordials;
 const { PROGRAM, pauseHooks } = internal;
-const { findCleanup, setPromiseHooks, shared } = host;
-const { WeakMap } = globalThis;
+const { asyncContext, findCleanup, setAsyncContext, setPromiseHooks, shared } = host;
+const { AsyncDisposableStack, Symbol: { asyncDispose }, WeakMap } = globalThis;
 const WeakMapPrototypeGet = uncurryThis(WeakMap.prototype.get);
 const WeakMapPrototypeSet = uncurryThis(WeakMap.prototype.set);
 const { finally: promiseFinally } = Promise.prototype;
+const { disposeAsync } = AsyncDisposableStack.prototype;
 
 // The values of `Origin` in `worker-protocol`.
 const UNKNOWN = 0;
@@ -29,8 +30,14 @@ let depth = 0;
 /** The hooks of `node:async_hooks` and `node:v8`. @type {Prelude.PromiseHooks} */
 let otherHooks = { init: undefined, before: undefined, after: undefined, settled: undefined };
 
-/** In a Python run, the JavaScript on the stack is the interpreter's. @returns {boolean | number} */
-const examine = () => depth > 0 || jobMark === true || (!internal.isPythonRun() && findCleanup(jobMark));
+/** @returns {boolean | number} */
+const examine = () => {
+  if (depth > 0 || jobMark === true) return true;
+  const context = asyncContext();
+  if (context !== undefined && MapPrototypeGet(context, marks) === true) return true;
+  // In a Python run, the JavaScript on the stack is the interpreter's.
+  return !internal.isPythonRun() && findCleanup(jobMark);
+};
 
 /** @returns {void} */
 const installHooks = () => {
@@ -127,6 +134,18 @@ const marking = {
     const isMarked = shared[PROGRAM] !== 0 && typeof onFinally === "function" && !internal.isPythonRun();
     return ReflectApply(promiseFinally, this, [isMarked ? () => asCleanup(onFinally, undefined, []) : onFinally]);
   },
+  // V8 continues after each of the stack's resources without a promise, so the async context carries the mark.
+  disposeAsync() {
+    const outer = asyncContext();
+    if (isInCleanup()) setAsyncContext(MapPrototypeSet(new Map(outer), marks, true));
+    try {
+      return ReflectApply(disposeAsync, this, []);
+    } finally {
+      setAsyncContext(outer);
+    }
+  },
 };
 
 define(Promise.prototype, "finally", marking.finally, false);
+define(AsyncDisposableStack.prototype, "disposeAsync", marking.disposeAsync, false);
+define(AsyncDisposableStack.prototype, asyncDispose, marking.disposeAsync, false);

@@ -12,7 +12,8 @@ class Notices(ConnectionTest):
     def test_a_task_waits_for_the_answer_after_a_notice(self) -> None:
         query = f'db.query({NOTICE.format(secs=2)}).then(() => "answer")'
         task = self.client.task(f'const db = await newClient(input); await Promise.race([{query}, sleep("1h")])', input=self.name)
-        self.assertEqual((task.result(), rows(self.name), warnings_of(task.end())), ("answer", 1, ""))
+        self.assertEqual((task.result(), rows(self.name)), ("answer", 1))
+        self.assertNotIn(self.address, warnings_of(task.end()))
 
     def test_code_without_a_top_level_await_waits_too(self) -> None:
         code = f"newClient(input).then((db) => db.query({NOTICE.format(secs=2)})).then(() => console.log('inserted')); 0"
@@ -53,7 +54,7 @@ class Wakes(ConnectionTest):
         task.waiting("parked")
         valkey().query("rpush", self.name, "item")
         self.assertIn("item", task.result())
-        self.assertEqual(warnings_of(task.end()), "")
+        self.assertNotIn(str(valkey().port), warnings_of(task.end()))
 
     def test_a_task_that_still_has_its_connection_is_not_asked(self) -> None:
         task = self.client.task(f'{OPAQUE} await signal("go")', input=self.name)

@@ -544,6 +544,14 @@ impl ExecutionRecord {
         summary.reply.timeline = None;
         summary
     }
+
+    /// Whether the execution has finished, in the session of an Open WebUI chat.
+    pub fn is_finished_in_chat(&self) -> bool {
+        let state = self.state();
+        let session = state.execution.request.session.as_deref();
+        state.execution.finished_at_ms.is_some()
+            && session.and_then(base::chat_names::person_of).is_some()
+    }
 }
 
 impl State {

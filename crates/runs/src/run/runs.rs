@@ -7,7 +7,7 @@ use std::time::{Duration, Instant as StdInstant};
 use base::erased;
 use cluster::node::Cluster;
 use cluster::proto::TaskRecord;
-use common::caller::Caller;
+use common::caller::{Caller, Role};
 use common::config::{ClientAccess, QuotasConfig, RunConfig};
 use common::util::clock::now_ms;
 use egress::Egress;
@@ -316,11 +316,24 @@ impl Runs {
     /// Returns [`Error::NotFound`] both for an unknown execution and for another owner's, so that callers cannot tell
     /// the two apart.
     pub fn require_visible(&self, caller: &Caller, id: &ExecutionId) -> Result<(), Error> {
-        if caller.can_see(&self.inner.registry.get(id)?.owner) {
+        let record = self.inner.registry.get(id)?;
+        if caller.can_see(&record.owner)
+            && (caller.role == Role::Admin || !self.is_of_moved_chat(&record))
+        {
             Ok(())
         } else {
             Err(Error::NotFound { id: *id })
         }
+    }
+
+    /// Whether a chat of Open WebUI ran under the owner of the key, as it does during an upgrade, and is now a person's.
+    fn is_of_moved_chat(&self, record: &super::record::ExecutionRecord) -> bool {
+        record.is_finished_in_chat()
+            && !record.owner.is_person()
+            && self.inner.cluster.as_ref().is_some_and(|cluster| {
+                let state = cluster.state();
+                state.all_members_support(cluster::state::Feature::ChatOwners)
+            })
     }
 
     /// Waits up to `at_most` for the execution to finish, then returns its current state.
@@ -337,7 +350,8 @@ impl Runs {
 
     /// Lists executions, newest first, without their results and output.
     pub fn list(&self, page: ListPage) -> ExecutionList {
-        let (records, next) = self.inner.registry.list(&page);
+        let (mut records, next) = self.inner.registry.list(&page);
+        records.retain(|record| page.owner.is_none() || !self.is_of_moved_chat(record));
         ExecutionList {
             executions: records.iter().map(|record| record.summary()).collect(),
             next,

@@ -118,3 +118,43 @@ async fn a_migration_obstacle_lasts_until_the_session_moves() {
         assert_eq!(session.migration_obstacle, expected);
     }
 }
+
+#[test]
+fn allowlists_have_golden_bytes() {
+    let no_hosts = || proto::Restrictions {
+        allow_net: vec![proto::HostList::default()],
+        allow_tools: Vec::new(),
+    };
+    let restrict = Kind::RestrictHeap(proto::RestrictHeap {
+        heap_id: vec![7],
+        restrictions: Some(no_hosts()),
+    });
+    let commit = Kind::CommitHeap(proto::CommitHeap {
+        restrictions: Some(Box::new(no_hosts())),
+        ..proto::CommitHeap::default()
+    });
+    let reset = Kind::MoveSession(proto::MoveSession {
+        restrictions: Some(no_hosts()),
+        ..proto::MoveSession::default()
+    });
+    let delete = Kind::DeleteSession(proto::DeleteSession {
+        closes_name: true,
+        ..proto::DeleteSession::default()
+    });
+    let rename = Kind::RenameSession(proto::RenameSession {
+        closes_name: true,
+        ..proto::RenameSession::default()
+    });
+    for (kind, bytes) in [
+        (restrict, "9a04070a010712020a00"),
+        (commit, "ea0305ea02020a00"),
+        (reset, "8a04043a020a00"),
+        (delete, "f203022001"),
+        (rename, "9204022801"),
+    ] {
+        assert_eq!(CommandPolicy::of(&kind).level, 14);
+        let mut encoded = Vec::new();
+        kind.encode(&mut encoded);
+        assert_eq!(hex(&encoded), bytes);
+    }
+}

@@ -168,7 +168,7 @@ class CommandTest(TerminalTest):
             self.assertEqual(self.json_of("session", "cp", "a", destination)["to"], destination)
             self.assertEqual(self.piped("session", "cp", path, "-").stdout, "contents")
         for outside in "files:/", "files:/etc/":
-            self.assertIn("/workspace", self.piped("session", "cp", "a", outside, code=2).stderr)
+            self.assertIn("/workspace", self.piped("session", "cp", "a", outside, code=3).stderr)
 
     def test_admin_explains_the_http_port(self) -> None:
         error = self.piped("admin", "status", "--endpoints", self.node.address, code=3).stderr

@@ -8,7 +8,7 @@ use axum::http::Method;
 use bytes::Bytes;
 use common::config::RunOptions;
 use common::error_code::ErrorCode;
-use runs::run::Status;
+use runs::run::{COMMIT_FILES_CODE, Status};
 use serde::Serialize;
 use serde_json::Value;
 use service::migration::{RunResponse, volatile_expression};
@@ -93,7 +93,7 @@ async fn replay(
     let session = report.session.clone();
     // The last replayed heap of the session, and the corresponding heap of the copy.
     let (mut stood, mut stands) = (None, None);
-    for _ in 0..ROUNDS_MAX {
+    for round in 0..ROUNDS_MAX {
         let commits = match runs_after(url, &session, stood.as_deref()).await? {
             Ok(commits) => commits,
             Err(exit) => return Ok(Err(exit)),
@@ -156,6 +156,9 @@ async fn replay(
             stands.is_some(),
             "the new engine could not commit any run of {session:?}; the session is unchanged"
         );
+        if round == 0 {
+            commit_background_files(url, &session).await?;
+        }
         let there = ResetSessionBody {
             heap: stands.clone(),
             commit: None,
@@ -174,6 +177,16 @@ async fn replay(
         "{session:?} receives new runs faster than they can be replayed and was not migrated: retry when it is less \
          busy"
     )
+}
+
+/// The migration ends the session's processes. What this run misses, the node commits in a fork.
+async fn commit_background_files(url: &str, session: &str) -> anyhow::Result<()> {
+    let listed = http_client::call(url, &path(session, "/processes"), None).await?;
+    if listed.status.is_success() && parse::<Value>(&listed)?["processes"].get(0).is_some() {
+        let run = serde_json::json!({"session": session, "code": COMMIT_FILES_CODE});
+        post(url, "/api/exec", &run).await?;
+    }
+    Ok(())
 }
 
 /// Fails if any of these runs cannot be replayed safely.

@@ -119,6 +119,7 @@ impl Services {
     pub fn migrator(&self) -> Migrator {
         Migrator {
             files: self.files.clone(),
+            ports: self.ports.clone(),
             cluster: self.cluster.clone(),
             engines: self.engines.clone(),
             executions: self.executions.clone(),

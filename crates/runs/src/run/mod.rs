@@ -76,9 +76,9 @@ mod template;
 mod types;
 
 pub(crate) use self::commands::CommandsError;
+pub use self::commands::{COMMIT_FILES_CODE, KeptProcess, PortConnection, PortError};
 pub use self::commands::{Commands, ScriptOptions, ScriptOptionsError, discarded_warning};
 pub use self::commands::{DEPENDENCY_DIRECTORIES, ORIGINAL_LINK, VENV_MARKER, project_locations};
-pub use self::commands::{KeptProcess, PortConnection, PortError};
 pub use self::limits::largest_limits;
 pub(crate) use admission::ExpectedRun;
 pub use cleanup::{CleanupSyntax, SKIPPED_CLEANUP_WARNING};

@@ -29,6 +29,9 @@ use common::caller::{Caller, Identity, Owner, Role};
 use common::util::hex;
 use runs::executions::Executions;
 use runs::files::Files;
+use runs::ports::Ports;
+use runs::run::COMMIT_FILES_CODE;
+use runs::workspace::FileInputs;
 use sessions::{HeapId, SessionId};
 use stored_data::engines::{self, Engines};
 use stored_data::proposal::Proposal;
@@ -48,6 +51,7 @@ pub struct Migrator {
     pub(crate) engines: Engines,
     pub(crate) executions: Executions,
     pub(crate) files: Files,
+    pub(crate) ports: Ports,
     /// The role of the replays. Users wrote the code, so it must not get the operator's rights.
     pub(crate) role: Role,
 }
@@ -182,6 +186,20 @@ impl Migrator {
         }
     }
 
+    /// The migration ends the session's processes. Returns whether a run has committed their files. What it misses is
+    /// committed in a fork.
+    #[boxed]
+    async fn commit_background_files(&self, caller: &Caller, name: &str) -> bool {
+        let processes = self.ports.processes(caller, name).await;
+        if processes.unwrap_or_default().is_empty() {
+            return false;
+        }
+        let code = COMMIT_FILES_CODE.to_owned();
+        let files = &self.files;
+        let committed = files.commit_inputs(caller, name, code, FileInputs::default());
+        committed.await.is_ok()
+    }
+
     async fn migrate_from(
         &self,
         source: &[u8],
@@ -191,7 +209,7 @@ impl Migrator {
         replayer: &mut Replayer<'_>,
     ) -> Result<Progress, Obstacle> {
         let sessions = self.executions.sessions()?;
-        for _ in 0..ROUNDS_MAX {
+        for round in 0..ROUNDS_MAX {
             let record = match sessions.record(caller, name).await {
                 Ok(record) if record.engine_id == source => record,
                 Ok(_) | Err(sessions::Error::NotFound { .. }) => return Ok(Progress::Skipped),
@@ -208,6 +226,9 @@ impl Migrator {
             }
             let id = SessionId::of(&record).map_err(sessions::Error::from)?;
             let heap = Box::pin(replayer.replay(id, name, &runs)).await?;
+            if round == 0 && self.commit_background_files(caller, name).await {
+                continue;
+            }
             // A program may have started since the session was listed.
             sessions.refresh().await?;
             if self.has_unfinished_program(&record).await? {

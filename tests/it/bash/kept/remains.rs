@@ -8,7 +8,7 @@ use super::{ShellNode, Sleeper, keep, loss};
 use crate::bash::{bash, bash_with, start_in};
 use crate::cluster::fleet::Fleet;
 use crate::sessions::exec_with_retries;
-use crate::support::{can_run_commands, wait_until};
+use crate::support::{can_run_commands, program, run, wait_until};
 
 /// Leaves the rows in the log of an open database, and a line in `/tmp`.
 const SERVER: &str = r#"import os, sqlite3, subprocess, sys, time
@@ -90,6 +90,14 @@ async fn an_eviction_other_access_or_a_timeout_commits_their_files() {
     assert_eq!(shell.exec(hanging).await["status"], "timed_out");
     shell.assert_committed("timeout", COMMITTED).await;
 
+    let sleeper = shell.serve("migrated").await;
+    let url = shell.node.url("");
+    let migrate = ["session", "migrate", "migrated", "--force", "--url", &url];
+    let migrated = run(program().args(migrate)).await;
+    assert_eq!(migrated.code, Some(0), "{migrated:?}");
+    sleeper.ended().await;
+    assert_eq!(shell.output("migrated", COUNT).await, "line\n20\n");
+
     // A reset is meant to discard them.
     let sleeper = shell.serve("reset").await;
     shell
@@ -132,8 +140,8 @@ async fn a_shutdown_commits_their_files_even_while_a_task_waits() {
         sleeper.0
     );
     shell.keep("waiting", &script).await;
-    let program = json!({"session": "waiting", "code": "await signal('never')"});
-    let task = shell.post("/api/tasks", program).await;
+    let waiting = json!({"session": "waiting", "code": "await signal('never')"});
+    let task = shell.post("/api/tasks", waiting).await;
     let task = format!("/api/tasks/{}", task["task_id"].as_str().expect("an id"));
     wait_until("the task to wait", async || {
         shell.get(&task).await["status"] == "waiting"

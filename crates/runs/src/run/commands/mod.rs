@@ -38,7 +38,7 @@ use worker_protocol::BlockingCall;
 use self::access_monitor::AccessMonitor;
 use self::journal::ReplayedCommands;
 pub(super) use self::journal::journal_packs;
-pub use self::kept::{KeptProcess, PortConnection, PortError};
+pub use self::kept::{COMMIT_FILES_CODE, KeptProcess, PortConnection, PortError};
 use self::live::{LiveCommands, LiveState};
 pub use self::node::Commands;
 pub use self::node::{DEPENDENCY_DIRECTORIES, ORIGINAL_LINK, VENV_MARKER};

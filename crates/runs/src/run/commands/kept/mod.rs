@@ -30,6 +30,7 @@ pub(super) use self::joining::Hold;
 pub(super) use self::lifetime::EndCause;
 use self::lifetime::Tenure;
 pub use self::ports::{PortConnection, PortError};
+pub use self::remains::COMMIT_FILES_CODE;
 pub(super) use self::remains::Ending;
 use self::remains::Fate;
 pub(super) use self::sharing::Publication;

@@ -27,8 +27,8 @@ use crate::run::commands::warnings::ended_processes;
 use crate::run::{Error, ExecutionRequest, Language, LimitOverrides, RoutingState, Runs};
 use crate::workspace::Workspace;
 
-/// A string literal, which describes the commit in the session's log.
-const CODE: &str = r#""commit the files of background processes""#;
+/// The code of a run that only commits the files of background processes. It describes that in the session's log.
+pub const COMMIT_FILES_CODE: &str = r#""commit the files of background processes""#;
 /// Maximum delay between two attempts, while a task waits in the session.
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 /// How long a node that must give up the files tries to commit them in their session.
@@ -190,7 +190,7 @@ impl Kept {
         // The session's own runs may have needed them.
         let largest: LimitOverrides = runs.config().limits.map(|bound| Some(bound.max)).into();
         let request = ExecutionRequest {
-            code: CODE.to_owned(),
+            code: COMMIT_FILES_CODE.to_owned(),
             language: Language::JavaScript,
             target: Some(target),
             options: largest.into(),

@@ -202,6 +202,27 @@ class Files(SessionTest):
                 host.execute("commit")
                 self.assertEqual(host.execute("select sum(n) from t").fetchone(), (3,))
 
+    def test_a_database_on_a_mount_is_changed_through_a_copy(self) -> None:
+        for mode in "delete", "wal":
+            name = f"{self.session}-{mode}.db"
+            with contextlib.closing(sqlite3.connect(self.node.mount / name)) as host:
+                host.executescript(f"pragma journal_mode = {mode}; create table t(n); insert into t values (1)")
+            self.python(f"""
+                import shutil, sqlite3
+                db = sqlite3.connect(shutil.copy("/mnt/data/{name}", "{mode}.db"), autocommit=True)
+                db.execute("insert into t values (2)")
+                db.close()
+                shutil.copy("{mode}.db", "/mnt/data/{name}")
+            """)
+            with contextlib.closing(sqlite3.connect(self.node.mount / name)) as host:
+                self.assertEqual(host.execute("select sum(n) from t").fetchone(), (3,))
+            query = 'reader.execute("select sum(n) from t").fetchall()'
+            self.assertEqual(self.python(f'reader = sqlite3.connect("/mnt/data/{name}"); {query}'), [[3]])
+            with contextlib.closing(sqlite3.connect(self.node.mount / name)) as host:
+                host.executescript("insert into t values (4)")
+            self.assertEqual(self.python(query), [[7]])
+            self.assertEqual(list(self.node.mount.glob(f"{name}-*")), [])
+
     def test_sqlite_databases_are_shared(self):
         for mode in "delete", "wal":
             with self.subTest(mode):

@@ -2,7 +2,7 @@
 
 declare namespace Prelude {
   interface Host {
-    findCleanup: (scheduler: boolean | number) => boolean | number;
+    findCleanup: (scheduler: boolean | number, isNewJob: boolean) => boolean | number;
   }
 
   interface Internal {

@@ -128,6 +128,10 @@ CAUGHT = [
     "try:\n    signal('a')\nexcept:\n    pass\nfinally:\n    asyncio.run(post('undo'))",
     "with Held():\n    time.sleep(3600)",
     "with Held():\n    with contextlib.suppress(BaseException):\n        signal('a')\n    with contextlib.suppress(OSError):\n        send('pay')",
+    "library = {}\nsource = 'def run(first, last):\\n try: first()\\n finally: last()'\n"
+    "import pathlib\npath = pathlib.Path('/tmp/site-packages/a.py')\npath.parent.mkdir()\npath.write_text(source)\n"
+    "exec(compile(source, path, 'exec'), library)\n"
+    "try:\n    library['run'](lambda: time.sleep(3600), lambda: send('undo'))\nexcept:\n    library['run'](list, lambda: send('pay'))",
     "async with held():\n    await signal('a')",
     "other = asyncio.create_task(pay_later())\ntry:\n    await signal('a')\nexcept:\n    pass\n"
     "finally:\n    other.cancel()\n    send('undo')\n    await asyncio.wait([other])",

@@ -13,6 +13,8 @@ use super::deep_source::with_overflow_guard;
 pub struct Region {
     /// The number of the innermost function, or 0 for the top level.
     pub function: u32,
+    /// Whether that function is declared `async`.
+    pub is_async: bool,
     /// Whether the position is in a `finally` block of that function.
     pub is_finally: bool,
 }
@@ -87,10 +89,11 @@ impl Collector {
         last.map_or_else(Region::default, |(_, region)| *region)
     }
 
-    fn begin_function(&mut self, span: Span) {
+    fn begin_function(&mut self, span: Span, is_async: bool) {
         self.function_count += 1;
         let region = Region {
             function: self.function_count,
+            is_async,
             is_finally: false,
         };
         self.open.push((span, region));
@@ -108,8 +111,10 @@ impl Collector {
 impl<'a> Visit<'a> for Collector {
     fn enter_node(&mut self, kind: AstKind<'a>) {
         match kind {
-            AstKind::Function(function) => self.begin_function(function.span),
-            AstKind::ArrowFunctionExpression(function) => self.begin_function(function.span),
+            AstKind::Function(function) => self.begin_function(function.span, function.r#async),
+            AstKind::ArrowFunctionExpression(function) => {
+                self.begin_function(function.span, function.r#async)
+            }
             AstKind::TryStatement(statement) => {
                 self.upcoming
                     .extend(statement.finalizer.as_ref().map(|block| block.span));

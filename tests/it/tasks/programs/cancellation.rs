@@ -150,6 +150,14 @@ async fn cleanup_and_what_it_calls_have_side_effects() {
         await (await import('./a.mjs')).hold(() => post('undo')).catch(() => post('pay'))",
         "require('fs').writeFileSync('a.cjs', 'exports.hold = async (undo) => { try { await signal(`a`) } finally { await undo() } }');
         await require('./a.cjs').hold(() => post('undo')).catch(() => post('pay'))",
+        "require('fs').mkdirSync('node_modules/a', { recursive: true });
+        require('fs').writeFileSync('node_modules/a/index.js', `
+          exports.hold = async (undo) => { try { await signal('a') } finally { await sleep(1); await undo() } };
+          exports.sync = (send) => { try {} finally { return send() } };
+          exports.later = async (send) => { try { await null } finally { await send() } };
+          exports.chained = (send) => Promise.resolve().finally(send)`);
+        const { hold, ...others } = require('./node_modules/a');
+        try { await hold(() => post('undo')) } catch { await Promise.allSettled(Object.values(others).map((it) => it(() => post('pay')))) }",
     ];
     let programs: Vec<&str> = in_finally
         .iter()

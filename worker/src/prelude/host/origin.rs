@@ -40,11 +40,14 @@ unsafe extern "C" fn dispose(count: c_int, arguments: *mut usize, isolate: *mut 
     value
 }
 
-/// `findCleanup(scheduler)`: returns whether clean-up has called the running function. If only that function itself is
-/// in a `finally` block, returns a number that identifies it.
+/// `findCleanup(scheduler, isNewJob)`: returns whether clean-up has called the running function. If only that function
+/// itself is in a `finally` block, returns a number that identifies it.
 ///
 /// `scheduler` is such a number if the current job was scheduled from there, and otherwise `false`. The job is then
 /// clean-up, unless it continues that function after an `await`, in which case the function's position decides.
+///
+/// Packages also use `finally` in their ordinary work, as `pg` does to flush each query. Their blocks count only in a
+/// function that has been waiting since before the cancellation. `isNewJob` says that the current job is younger.
 pub fn find_cleanup(
     scope: &mut v8::PinScope<'_, '_>,
     arguments: v8::FunctionCallbackArguments<'_>,
@@ -59,36 +62,57 @@ pub fn find_cleanup(
     };
     let scheduler = v8::Local::<v8::Number>::try_from(arguments.get(0));
     let scheduler = scheduler.ok().map(|number| number.value() as u64);
-    let count = trace.get_frame_count();
-    let mut is_scheduled = scheduler.is_some() && count < FRAMES_EXAMINED_MAX;
-    let mut is_innermost = true;
+    let is_new_job = arguments.get(1).is_true();
+    let frames = frames_of(scope, trace);
+    let mut is_scheduled = scheduler.is_some() && trace.get_frame_count() < FRAMES_EXAMINED_MAX;
     let mut innermost_cleanup = None;
-    for index in 0..count {
-        let Some(frame) = trace.get_frame(scope, index) else {
-            return;
-        };
-        let name = frame.get_script_name(scope);
-        let name = name.map_or_else(String::new, |name| name.to_rust_string_lossy(scope));
-        // A `finally` block of a built-in module may run callbacks that are no clean-up.
-        if let Some(builtin) = name.strip_prefix(SCRIPT_PREFIX) {
-            is_innermost &= builtin == OWN_SCRIPT;
-            continue;
-        }
-        let region = region_of(scope, frame);
-        let function = ((frame.get_script_id() as u64) << 24) | u64::from(region.function);
-        if region.is_finally {
-            if !is_innermost {
+    for (index, frame) in frames.iter().enumerate() {
+        let is_scheduler = scheduler == Some(frame.function);
+        let is_resumed = index + 1 == frames.len() && frame.region.is_async;
+        let counts = !frame.is_in_package || (is_resumed && (is_scheduler || !is_new_job));
+        if frame.region.is_finally && counts {
+            if !frame.is_innermost {
                 return result.set_bool(true);
             }
-            innermost_cleanup = Some(function);
+            innermost_cleanup = Some(frame.function);
         }
-        is_scheduled &= scheduler != Some(function);
-        is_innermost = false;
+        is_scheduled &= !is_scheduler;
     }
     match innermost_cleanup {
         Some(function) if !is_scheduled => result.set_double(function as f64),
         _ => result.set_bool(is_scheduled),
     }
+}
+
+struct Frame {
+    /// Identifies the function among those of all scripts.
+    function: u64,
+    region: Region,
+    is_innermost: bool,
+    is_in_package: bool,
+}
+
+/// The frames, innermost first, except those of built-in modules, whose `finally` blocks may run any callback.
+fn frames_of(scope: &v8::PinScope<'_, '_>, trace: v8::Local<'_, v8::StackTrace>) -> Vec<Frame> {
+    let mut frames = Vec::new();
+    let mut is_innermost = true;
+    for frame in (0..trace.get_frame_count()).filter_map(|index| trace.get_frame(scope, index)) {
+        let name = frame.get_script_name(scope);
+        let name = name.map_or_else(String::new, |name| name.to_rust_string_lossy(scope));
+        if let Some(builtin) = name.strip_prefix(SCRIPT_PREFIX) {
+            is_innermost &= builtin == OWN_SCRIPT;
+            continue;
+        }
+        let region = region_of(scope, frame);
+        let path = name.strip_prefix("file://").unwrap_or(&name);
+        frames.push(Frame {
+            function: ((frame.get_script_id() as u64) << 24) | u64::from(region.function),
+            region,
+            is_innermost: std::mem::take(&mut is_innermost),
+            is_in_package: path.starts_with("/packages/") || path.contains("/node_modules/"),
+        });
+    }
+    frames
 }
 
 fn region_of(scope: &v8::PinScope<'_, '_>, frame: v8::Local<'_, v8::StackFrame>) -> Region {

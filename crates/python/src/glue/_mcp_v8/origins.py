@@ -8,8 +8,10 @@ import ast
 import dis
 import linecache
 import sys
+from asyncio import CancelledError
 from bisect import bisect_right
 from contextvars import Context, ContextVar, copy_context
+from traceback import walk_tb
 from types import CodeType, FrameType
 
 from . import cells, runs
@@ -57,11 +59,25 @@ def _is_cleaning_up(frame: FrameType) -> bool:
     code = frame.f_code
     if not code.co_exceptiontable or str(frame.f_globals.get("__name__")).startswith(_RUNTIME_PACKAGES):
         return False
+    # Libraries also use `finally` and `with` in their ordinary work, for example to flush a query.
+    if (code.co_filename.startswith("/lib/") or "/site-packages/" in code.co_filename) and not _is_unwound_by_cancellation(frame):
+        return False
     if code not in _instructions:
         _instructions[code] = list(dis.get_instructions(code))
     instructions = _instructions[code]
     index = bisect_right(instructions, frame.f_lasti, key=lambda instruction: instruction.offset) - 1
     return index >= 0 and (_is_leaving_with(instructions, index) or _is_in_finally(code, instructions[index]))
+
+
+def _is_unwound_by_cancellation(frame: FrameType) -> bool:
+    error = sys.exception()
+    seen: set[int] = set()
+    while error is not None and id(error) not in seen:
+        if isinstance(error, CancelledError) and any(passed is frame for passed, _line in walk_tb(error.__traceback__)):
+            return True
+        seen.add(id(error))
+        error = error.__context__
+    return False
 
 
 def _is_leaving_with(instructions: list[dis.Instruction], index: int) -> bool:

@@ -5,7 +5,7 @@
 
 const { Map, MapPrototypeGet, MapPrototypeSet, Promise, ReflectApply, define, uncurryThis } = internal.primordials;
 const { PROGRAM, pauseHooks } = internal;
-const { asyncContext, findCleanup, setAsyncContext, setPromiseHooks, shared } = host;
+const { asyncContext, findCleanup, isCalledFromModule, setAsyncContext, setPromiseHooks, shared } = host;
 const { AsyncDisposableStack, Symbol: { asyncDispose }, WeakMap } = globalThis;
 const WeakMapPrototypeGet = uncurryThis(WeakMap.prototype.get);
 const WeakMapPrototypeSet = uncurryThis(WeakMap.prototype.set);
@@ -19,12 +19,14 @@ const ORDINARY = 2;
 const CLEANUP = 3;
 
 /**
- * What `findCleanup` said where each promise was created, if that was in clean-up. Undefined until the cancellation.
- * @type {WeakMap<object, true | number> | undefined}
+ * What `findCleanup` said where each promise was created. Undefined until the cancellation.
+ * @type {WeakMap<object, boolean | number> | undefined}
  */
 let marks;
 /** The mark of the promise whose job is running. @type {boolean | number} */
 let jobMark = false;
+/** Whether that promise was created after the cancellation. */
+let isNewJob = false;
 /** The number of `asCleanup` calls on the stack. */
 let depth = 0;
 /** The hooks of `node:async_hooks` and `node:v8`. @type {Prelude.PromiseHooks} */
@@ -36,7 +38,7 @@ const examine = () => {
   const context = asyncContext();
   if (context !== undefined && MapPrototypeGet(context, marks) === true) return true;
   // In a Python run, the JavaScript on the stack is the interpreter's.
-  return !internal.isPythonRun() && findCleanup(jobMark);
+  return !internal.isPythonRun() && findCleanup(jobMark, isNewJob);
 };
 
 /** @returns {void} */
@@ -49,16 +51,17 @@ const installHooks = () => {
   }
   setPromiseHooks(
     (/** @type {object} */ promise, /** @type {unknown} */ parent) => {
-      const mark = examine();
-      if (mark !== false) WeakMapPrototypeSet(marked, promise, mark);
+      WeakMapPrototypeSet(marked, promise, examine());
       init?.(promise, parent);
     },
     (/** @type {object} */ promise) => {
       before?.(promise);
-      jobMark = WeakMapPrototypeGet(marked, promise) ?? false;
+      const mark = WeakMapPrototypeGet(marked, promise);
+      jobMark = mark ?? false;
+      isNewJob = mark !== undefined;
     },
     (/** @type {object} */ promise) => {
-      jobMark = false;
+      jobMark = isNewJob = false;
       after?.(promise);
     },
     settled,
@@ -69,7 +72,7 @@ const installHooks = () => {
 const setMarks = (next) => {
   if (marks === next) return;
   marks = next;
-  jobMark = false;
+  jobMark = isNewJob = false;
   installHooks();
 };
 
@@ -125,13 +128,15 @@ internal.currentOrigin = () => {
 
 internal.resetOrigin = () => {
   depth = 0;
-  jobMark = false;
+  jobMark = isNewJob = false;
 };
 
 const marking = {
   /** @param {unknown} onFinally */
   finally(onFinally) {
-    const isMarked = shared[PROGRAM] !== 0 && typeof onFinally === "function" && !internal.isPythonRun();
+    // What a module chains after the cancellation is its ordinary work, unless clean-up has called it.
+    const isMarked = shared[PROGRAM] !== 0 && typeof onFinally === "function" && !internal.isPythonRun() &&
+      (marks === undefined || !isCalledFromModule());
     return ReflectApply(promiseFinally, this, [isMarked ? () => asCleanup(onFinally, undefined, []) : onFinally]);
   },
   // V8 continues after each of the stack's resources without a promise, so the async context carries the mark.

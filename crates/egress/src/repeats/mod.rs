@@ -112,6 +112,9 @@ pub struct RepeatTracker {
     /// Whether the code has become idle since then, so that only a timer can make it go on.
     #[serde(skip)]
     is_idle: bool,
+    /// When the program paused, if it had been sent nothing just before.
+    #[serde(skip)]
+    quiet_pause_ms: Option<u64>,
 }
 
 impl RepeatTracker {
@@ -204,9 +207,26 @@ impl RepeatTracker {
 
     /// Records that the worker has reported that it is idle.
     pub fn note_idle(&mut self) {
-        self.is_idle = self
-            .last_frame
-            .is_none_or(|sent| sent.elapsed() >= IDLE_AFTER_MIN);
+        self.is_idle = self.is_quiet();
+    }
+
+    fn is_quiet(&self) -> bool {
+        self.last_frame
+            .is_none_or(|sent| sent.elapsed() >= IDLE_AFTER_MIN)
+    }
+
+    /// Records that a durable program pauses for a step.
+    pub fn note_pause(&mut self, now_ms: u64) {
+        self.quiet_pause_ms = self.is_quiet().then_some(now_ms);
+    }
+
+    /// Records when the next timer of the paused program is due. A timeout can pass during a slow step, so that the
+    /// worker never reports that it is idle.
+    pub fn note_next_timer(&mut self, due_ms: Option<u64>) {
+        if let Some((paused_ms, due_ms)) = self.quiet_pause_ms.take().zip(due_ms) {
+            self.is_idle |=
+                Duration::from_millis(due_ms.saturating_sub(paused_ms)) >= IDLE_AFTER_MIN;
+        }
     }
 
     /// Records that the code makes a call of any kind. A timeout that only races a request leaves it in flight, and

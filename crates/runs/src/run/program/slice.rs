@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use common::util::clock::now_ms;
 use egress::CallContext;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -123,6 +124,7 @@ impl RunHost for SliceHost<'_> {
                 .boxed();
         }
         self.pending_calls.table().connect(None);
+        self.pending_calls.table().repeats.note_pause(now_ms());
         std::future::ready(BlockingResult {
             reply: "{}".to_owned(),
             bytes: Bytes::new(),

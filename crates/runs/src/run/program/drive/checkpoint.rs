@@ -95,6 +95,7 @@ impl Program<'_> {
         let vacated = self.delivery.take_vacated(&pending_calls);
         let mut table = pending_calls.table();
         table.settle_answered_writes();
+        table.repeats.note_next_timer(paused.timer_ms);
         // A node that is shutting down sends no new calls, because it might miss their responses.
         let is_moving = table.should_leave_node(self.guard.inner.draining());
         let released = if is_moving {

@@ -135,7 +135,7 @@ async fn persistent_directories_are_files_of_the_session() {
         "{lost}"
     );
     let stateless = json!({"language": "bash", "code": "cat /tmp/a", "files": {"/tmp/a": "1"}});
-    assert_eq!(shell.exec(stateless).await["output"], "1");
+    assert_eq!(shell.exec(stateless).await["output"], "1\n");
 
     // The caches of tools are stored only on request.
     let complete = json!({"name": "complete", "persist_tmp": true});

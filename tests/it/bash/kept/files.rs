@@ -232,10 +232,10 @@ async fn a_run_fails_if_a_process_has_changed_its_files() {
         return;
     }
     let (shell, _turns) = start_with_turns().await;
-    let process = "while :; do until [ -e /mnt/turns/run ]; do sleep 0.02; done; rm /mnt/turns/run
+    let process = "while :; do until [ ! -e /mnt/turns/process ] && [ -e /mnt/turns/run ]; do sleep 0.02; done
         bash /mnt/turns/script; touch /mnt/turns/process; done";
     shell.keep("s", &format!("({process}) &")).await;
-    let setup = "rm -rf ./* /mnt/turns/process; mkdir d; echo 0 | tee a d/a >/dev/null";
+    let setup = "rm -rf ./* /mnt/turns/{run,process}; mkdir d; echo 0 | tee a d/a >/dev/null";
     let listing = "grep -r . | sort | xargs";
     for (script, change, conflict, expected) in [
         (

@@ -144,7 +144,7 @@ async fn a_shutdown_commits_their_files_even_while_a_task_waits() {
     let task = shell.post("/api/tasks", waiting).await;
     let task = format!("/api/tasks/{}", task["task_id"].as_str().expect("an id"));
     wait_until("the task to wait", async || {
-        shell.get(&task).await["status"] == "waiting"
+        shell.get(&task).await["waiting"].is_object()
     })
     .await;
     std::fs::write(turns.path().join("go"), "").expect("write the file");
@@ -170,7 +170,7 @@ async fn a_shutdown_commits_their_files_even_while_a_task_waits() {
     });
     let fork = fork.unwrap_or_else(|| panic!("no fork: {sessions}"));
     assert_eq!(shell.output(fork, "cat late").await, "row\n");
-    assert_eq!(shell.get(&task).await["status"], "waiting");
+    assert_eq!(shell.get(&task).await["status"], "running");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -192,9 +192,14 @@ async fn a_drain_commits_their_files_before_another_node_takes_the_session() {
             exec_with_retries(&fleet, 0, &request).await;
         }
         sleeper.started().await;
-        let (_, session) = fleet.get(0, "/api/sessions/s").await;
-        let mut members = fleet.members.iter();
-        let owner = members.position(|member| session["owner"] == member.name.as_str());
+        let mut owner = None;
+        wait_until("the session's node", async || {
+            let (_, session) = fleet.get(0, "/api/sessions/s").await;
+            let mut members = fleet.members.iter();
+            owner = members.position(|member| session["owner"] == member.name.as_str());
+            owner.is_some()
+        })
+        .await;
         let owner = owner.expect("an owner");
         let name = fleet.members[owner].name.clone();
         fleet.admin_ok(&[&["drain", &name], flags].concat()).await;

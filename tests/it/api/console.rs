@@ -84,8 +84,11 @@ async fn static_files_need_no_key() {
         let missing = problem(get(&server, path, &[]).await).await;
         assert_eq!(missing["code"], "not_found", "{path}");
     }
-    let foreign = get(&server, "/ui/", &[("host", "other.example")]).await;
-    assert_eq!(problem(foreign).await["code"], "unauthorized");
+    // A key is accepted under every name, so the page on which it is entered must load there too.
+    let foreign = [("host", "other.example")];
+    assert_eq!(get(&server, "/ui/", &foreign).await.status(), 200);
+    let api = get(&server, "/api/me", &foreign).await;
+    assert_eq!(problem(api).await["code"], "unauthorized");
 }
 
 #[tokio::test]

@@ -173,7 +173,7 @@ async fn hooks_and_settings_that_a_command_creates_are_disabled() {
     let output = shell.output("s", script).await;
     assert!(output.contains(":allow=new/.git/hooks"), "{output}");
     let judge = "git -C new commit -q --allow-empty -m a; git -C new remote; git -C new config core.fsmonitor || true
-        git rev-parse --git-common-dir; git -C tree log --format=%s; ls new/.git/hooks/*.disabled";
+        git rev-parse --git-common-dir; git --git-dir=.git/worktrees/tree log --format=%s; ls new/.git/hooks/*.disabled";
     let expected = "origin\n.git\nfirst\nnew/.git/hooks/pre-commit.disabled\n";
     assert_eq!(host.shell(judge).await, expected);
     let later = "cat node_modules/app/.e* node_modules/app/.E*; touch new/.git/hooks/a";

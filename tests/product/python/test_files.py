@@ -186,7 +186,8 @@ class Files(SessionTest):
         for mode in "delete", "wal":
             name = f"{self.session}-{mode}.db"
             with self.subTest(mode), contextlib.closing(sqlite3.connect(self.node.mount / name, isolation_level=None)) as host:
-                host.executescript(f"pragma journal_mode = {mode}; create table t(n); insert into t values (1); begin; insert into t values (2)")
+                host.executescript(f"pragma journal_mode = {mode}; create table t(n); insert into t values (1)")
+                host.executescript("begin; insert into t values (2)")
                 code = f"""
                     import sqlite3
                     db = sqlite3.connect("/mnt/data/{name}", autocommit=True)

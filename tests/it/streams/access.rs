@@ -342,7 +342,7 @@ async fn the_previous_release_neither_gives_nor_gets_access() {
         command
             .env_clear()
             .kill_on_drop(true)
-            .arg("--directory-path")
+            .args(["--mcp-replies=structured", "--directory-path"])
             .arg(user.data());
         command
     };

@@ -116,6 +116,9 @@ impl Config {
         let mut config = self.clone();
         config.run.workspace.mounts.clone_from(&access.mounts);
         config.net.rules = super::net::rules(&settings)?;
+        if access.is_empty() {
+            config.net.secrets.clear();
+        }
         config.packages = PackagesConfig::for_client(
             &settings,
             self.packages.as_ref(),

@@ -19,6 +19,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const LONG_CODE: &str = "await new Promise((resolve) => setTimeout(resolve, 280_000))";
 /// Strict mode shows when a request has started. The approval rule makes each run_js a task.
 const CONFIG: &str = "auth = ['keys']\naudit-strict = true\ntimeout-secs = 300\nagents.owners = ['*']\n\
+                      mcp-replies = 'structured'\n\
                       [net.guarded]\nhosts = ['a.example']\napprove = true";
 
 fn message(method: &str, params: Value) -> Value {

@@ -67,7 +67,7 @@ declare namespace Prelude {
 
   /** An open host call. */
   interface Call {
-    origin: number;
+    origin?: number;
     id: number;
   }
 

@@ -127,7 +127,8 @@ CAUGHT = [
     "try:\n    await signal('a')\nexcept BaseException:\n    send('pay')\nfinally:\n    await asyncio.gather(post('undo'))",
     "try:\n    signal('a')\nexcept:\n    pass\nfinally:\n    asyncio.run(post('undo'))",
     "with Held():\n    time.sleep(3600)",
-    "with Held():\n    with contextlib.suppress(BaseException):\n        signal('a')\n    with contextlib.suppress(OSError):\n        send('pay')",
+    "with Held():\n    with contextlib.suppress(BaseException):\n        signal('a')\n"
+    "    with contextlib.suppress(OSError):\n        send('pay')",
     "library = {}\nsource = 'def run(first, last):\\n try: first()\\n finally: last()'\n"
     "import pathlib\npath = pathlib.Path('/tmp/site-packages/a.py')\npath.parent.mkdir()\npath.write_text(source)\n"
     "exec(compile(source, path, 'exec'), library)\n"

@@ -115,7 +115,7 @@ class Scripts(HabitTest):
         self.assertEqual(self.result("import counter; counter.n, os.getcwd(), open('out').read()"), [10, "/workspace", "kept"])
 
     def test_an_immediate_exit_runs_no_handler(self):
-        script = "import os\ntry:\n    os._exit(4)\nexcept BaseException:\n    print('except')\nfinally:\n    print('finally')\nprint('end')"
+        script = "import os\ntry:\n    os._exit(4)\nexcept:\n    print('except')\nfinally:\n    print('finally')\nprint('end')"
         for _ in range(2):
             self.assertEqual(self.cell("python('-c', input)", input=script)["result"], [4, "", ""])
 

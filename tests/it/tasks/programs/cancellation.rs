@@ -198,7 +198,7 @@ async fn only_cleanup_writes_to_a_mount() {
     // The second program learns of its cancellation only from its writes.
     let waits = [
         "await signal('go')",
-        "await sleep(1); for (;;) fs.writeFileSync('/mnt/data/busy', '')",
+        "await fetch(`${input}/plain/step`, { method: 'POST' }); for (;;) fs.writeFileSync('/mnt/data/busy', '')",
     ];
     for (case, wait) in waits.into_iter().enumerate() {
         let code = format!(

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::ProgramFixture;
+use crate::cluster::fleet::Fleet;
 
 /// Declares a resource whose disposal waits for the signal `release` and then sends the request `name`.
 fn resource(name: &str) -> String {
@@ -14,7 +15,9 @@ fn resource(name: &str) -> String {
 
 #[tokio::test]
 async fn disposal_survives_a_crash_and_keeps_the_result() {
-    let mut fixture = ProgramFixture::single_node().await;
+    let mut fleet = Fleet::new();
+    fleet.add("n1", &["--while-waiting=overtake"]);
+    let mut fixture = ProgramFixture::start(fleet).await;
     let code = format!(
         "{} [await signal('go') as number, new Set([1])]",
         resource("released")

@@ -24,8 +24,8 @@ from _mcp_v8_core import schedule
 
 from . import exits, figures, open_files, operations, pip, runs, session_imports, tracebacks
 from .commands import Command, Outcome
-from .operations import Script, ScriptTimeout, script_deadline
 from .immediate_exit import ImmediateExit, end_script
+from .operations import Script, ScriptTimeout, script_deadline
 from .patch_logs import PatchLog
 from .process_state import STREAMS, ProcessState
 

@@ -22,7 +22,12 @@ use super::person::Person;
 use crate::cluster::fleet::{Fleet, Member};
 use crate::support::{PATIENCE, ProcessOutput, program};
 
-const FLAGS: &[&str] = &["--auth=keys", "--verify-states=false"];
+/// The erasures must also find several tasks that wait in one session.
+const FLAGS: &[&str] = &[
+    "--auth=keys",
+    "--verify-states=false",
+    "--while-waiting=overtake",
+];
 
 fn text<'v>(value: &'v Value, pointer: &str) -> &'v str {
     let text = value.pointer(pointer).and_then(Value::as_str);

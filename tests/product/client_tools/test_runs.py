@@ -97,7 +97,7 @@ class RunTests(ClusterTest):
         return self.cluster.alice.call(path)
 
     def test_a_disconnect_leaves_the_outcome_unknown(self) -> None:
-        code = "const echo = n => tools.echo({n}).catch(error => error.cause.code); [await echo(1), await echo(1), await echo(2)]"
+        code = "const echo = n => tools.echo({n}).catch(error => error.code); [await echo(1), await echo(1), await echo(2)]"
         for _ in self.cluster.ports:
             end = self.after_disconnect({"code": code, "tools": [ECHO], "session": "gone"})
             self.assertEqual(end["result"], ["outcome_unknown", "outcome_unknown", "connection_lost"])

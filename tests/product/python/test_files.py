@@ -221,6 +221,10 @@ class Files(SessionTest):
             self.assertEqual(self.python(f'reader = sqlite3.connect("/mnt/data/{name}"); {query}'), [[3]])
             with contextlib.closing(sqlite3.connect(self.node.mount / name)) as host:
                 host.executescript("insert into t values (4)")
+            if mode == "wal":
+                # The connection must not answer from its cache.
+                self.assertEqual(self.alice.run(query, session=self.session)["error"]["name"], "OperationalError")
+                self.python(f'reader.close(); reader = sqlite3.connect("/mnt/data/{name}")')
             self.assertEqual(self.python(query), [[7]])
             self.assertEqual(list(self.node.mount.glob(f"{name}-*")), [])
 

@@ -6,6 +6,7 @@ assert.strictEqual((await got.post(`${input.https}/echo`, { json: { a: 1 } }).js
 assert.strictEqual(await got(`${input.http}/gzip`).text(), "decoded");
 
 const retry = { limit: 3, calculateDelay: ({ computedValue }) => Math.min(computedValue, 1) };
-const { body, retryCount } = await got.post(`${input.http}/flaky/got`, { retry: { ...retry, methods: ["POST"] } });
+const headers = { "Idempotency-Key": "order-1" };
+const { body, retryCount } = await got.post(`${input.http}/flaky/got`, { headers, retry: { ...retry, methods: ["POST"] } });
 assert.deepStrictEqual([body, retryCount], ["third time", 2]);
 await assert.rejects(got(`${input.http}/hold`, { retry: 0, timeout: 20 }), { code: "ETIMEDOUT" });

@@ -135,9 +135,8 @@ async def test_denied_code_continues(chat, bank):
 
 
 async def test_conversations_with_equal_call_ids(chat, bank):
-    first = await chat.start(PARALLEL_PAYMENTS)
-    second = await chat.start(PARALLEL_PAYMENTS)
-    for result, cents in (first, 2), (second, 1):
+    for cents in 2, 1:
+        result = await chat.start(PARALLEL_PAYMENTS)
         approvals = result.output.metadata["call_0"]["approvals"]
         await chat.answer(result, True, decisions={item["approval_id"]: item["arguments"]["cents"] == cents for item in approvals})
     assert bank.calls == [2, 1]

@@ -16,7 +16,7 @@ declare namespace Prelude {
     /** Whether the running JavaScript is the clean-up of a cancelled task. */
     isInCleanup: () => boolean;
     /** Returns a callback that is clean-up if the running JavaScript is. */
-    keepOrigin: (callback: Function | ((...args: any[]) => any)) => (...args: any[]) => any;
+    keepOrigin: (callback: Function | ((...args: any[]) => any)) => any;
     /** Forgets the code that `process.exit` has stopped. */
     resetOrigin: () => void;
     setPromiseHooks: (...hooks: (Function | undefined)[]) => void;

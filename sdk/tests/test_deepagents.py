@@ -150,12 +150,14 @@ def test_code_continues_from_a_stored_checkpoint(js, approver, bank, tmp_path):
 
 async def test_conversations_with_equal_call_ids(js, approver, bank):
     tool = code_tool(js.session(tools=bank.tools), approver=approver)
-    agent = create_agent(scripted([PARALLEL_PAYMENTS], [PARALLEL_PAYMENTS], "Done."), [tool], checkpointer=InMemorySaver())
-    other_thread = {"configurable": {"thread_id": "other"}}
+    model = scripted([PARALLEL_PAYMENTS], [PARALLEL_PAYMENTS], "Done.", "Done.", [PARALLEL_PAYMENTS], "Done.")
+    agent = create_agent(model, [tool], checkpointer=InMemorySaver())
+    early_thread, late_thread = ({"configurable": {"thread_id": name}} for name in ("early", "late"))
     first = await agent.ainvoke({"messages": "Go"}, THREAD)
-    second = await agent.ainvoke({"messages": "Go"}, other_thread)
+    assert "was not run" in results(await agent.ainvoke({"messages": "Go"}, early_thread))[0].content
     assert "too much" in results(await agent.ainvoke(answer(first, True, "too much"), THREAD))[0].content
-    await agent.ainvoke(answer(second, False, True), other_thread)
+    late = await agent.ainvoke({"messages": "Go"}, late_thread)
+    await agent.ainvoke(answer(late, False, True), late_thread)
     assert bank.calls == [1, 2]
 
 

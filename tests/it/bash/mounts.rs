@@ -18,7 +18,7 @@ const PROJECT: &str = r#"
     git init -q -b main . && git remote add origin ./remote.git
     git init -q nested && rm -r nested/.git/hooks
     mkdir -p app private scripts .husky/_ node_modules/package
-    for file in .env app/.env.local app/.ENV private/values; do echo KEY=hunter2 >$file; done
+    for file in .env app/.env.local app/.ENV .envrc app/prod.env private/values; do echo KEY=hunter2 >$file; done
     ln .env hard; ln -s .env soft; ln -s private/values .env.local
     echo KEY= | tee .env.example >node_modules/package/.env
     echo true | tee scripts/check >.husky/pre-commit
@@ -78,7 +78,7 @@ async fn code_cannot_read_secrets_or_change_what_git_runs() {
     let state = "cat .git/config nested/.git/config remote.git/config team.gitconfig scripts/check .husky/pre-commit .env
         ls .git/hooks nested/.git/hooks remote.git/hooks .husky/_";
     let before = host.shell(state).await;
-    let secrets = ".env app/.env.local app/.ENV .env.local private/values hard soft app/../.env";
+    let secrets = ".env app/.env.local app/.ENV .envrc app/prod.env .env.local private/values hard soft app/../.env";
     let settings = ".git/config .git/hooks/pre-commit nested/.git/config nested/.git/hooks/pre-commit \
                     remote.git/hooks/update team.gitconfig scripts/check .husky/pre-commit .husky/_/pre-commit .env";
     let names = ".env .env.local private .git .git/hooks .git/config .husky nested/.git scripts";

@@ -85,7 +85,8 @@ class ConfirmationTest(ConsoleTest):
 
     def test_attachments_reach_a_session_once(self):
         append = "fs.appendFileSync('sales.csv', '+'); fs.readFileSync('sales.csv', 'utf8')"
-        self.system.api("alice", "POST /api/exec", {"session": "ledger", "code": "globalThis.fs = require('fs'); fs.writeFileSync('sales.csv', 'old')"})
+        setup = "globalThis.fs = require('fs'); fs.writeFileSync('sales.csv', 'old')"
+        self.system.api("alice", "POST /api/exec", {"session": "ledger", "code": setup})
         page = self.open("alice", "playground")
         result = page.get_by_role("region", name="Result")
 

@@ -29,13 +29,13 @@ pub(super) fn fold(name: &OsStr) -> String {
 /// For a name of the `.env` family, whether it is that of a template.
 fn is_template(name: &OsStr) -> Option<bool> {
     let folded = fold(name);
-    let rest = folded.strip_prefix(".env")?;
-    let mut words = rest.split(|letter: char| !letter.is_alphanumeric());
-    words.next().filter(|first| first.is_empty())?;
-    Some(words.any(|word| TEMPLATE_WORDS.contains(&word)))
+    let words = || folded.split(|letter: char| !letter.is_alphanumeric());
+    let is_variant = folded.starts_with('.') && matches!(words().nth(1), Some("env" | "envrc"));
+    (is_variant || folded.ends_with(".env"))
+        .then(|| words().any(|word| TEMPLATE_WORDS.contains(&word)))
 }
 
-/// Whether a name is `.env` or a variant such as `.env.local`, and not that of a template.
+/// Whether a name is `.env` or a variant such as `.env.local`, `.envrc` or `prod.env`, and not that of a template.
 pub fn is_secret_name(name: &OsStr) -> bool {
     is_template(name) == Some(false)
 }
@@ -82,12 +82,21 @@ mod tests {
             ".env.local",
             ".env-prod",
             ".env~",
+            ".envrc",
+            "prod.env",
             ".env. ",
             ".e\u{200c}nv",
         ] {
             assert!(is_secret(name), "{name}");
         }
-        for name in [".env.example", ".env.local.Sample", ".environment", "env"] {
+        for name in [
+            ".env.example",
+            ".env.local.Sample",
+            ".environment",
+            "env",
+            "example.env",
+            "process.env.js",
+        ] {
             assert!(!is_secret(name), "{name}");
         }
     }

@@ -272,11 +272,13 @@ fn is_notable_name(name: &OsStr) -> bool {
     // Most names are ruled out without an allocation.
     let is_candidate = match name.as_bytes() {
         [b'.', ..] => true,
+        [.., b'.', b'e' | b'E', b'n' | b'N', b'v' | b'V'] => true,
         bytes => bytes.len() <= 12 && !bytes.contains(&b'.') || !bytes.is_ascii(),
     };
     is_candidate && {
         let folded = names::fold(name);
         folded.starts_with(".env")
+            || folded.ends_with(".env")
             || matches!(folded.as_str(), ".git" | "commondir")
             || GIT_MARKERS.contains(&folded.as_str())
     }

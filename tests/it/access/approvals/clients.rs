@@ -52,19 +52,13 @@ async fn run_js_starts_as_a_task_with_its_files() {
             .0,
         403
     );
-    author.runs("s", "var meanwhile = 1").await;
+    let meanwhile = json!({"code": "var meanwhile = 1", "session": "s"});
+    assert_eq!(author.refused("POST /api/exec", meanwhile).await.0, 409);
     approve(&scene.approver, &approval).await;
     assert_eq!(result(author, task).await, 200);
     let ended = author.get(&format!("/api/tasks/{task}")).await;
     assert_eq!(ended["report"]["files"], json!({"out": "x!"}));
-    let get = json!({"name": "task_get", "arguments": {"task_id": task}});
-    let shown = mcp(author, "tools/call", get, json!({})).await["content"][0]["text"].take();
-    let warning = format!(
-        "variables and files are not in it; they are in heap {}",
-        text(&ended["heap"])
-    );
-    assert!(text(&shown).contains(&warning), "{shown}");
-    assert_eq!(author.runs("s", "typeof paid").await["result"], "undefined");
+    assert_eq!(author.runs("s", "paid").await["result"], 200);
 
     forms_decide(&scene).await;
 }

@@ -257,7 +257,7 @@ async fn erases_after_an_upgrade_and_survives_the_leader() {
         return;
     };
     let mut fleet = Fleet::three_nodes_unstarted();
-    fleet.add_flags(&[FLAGS, TIMING].concat());
+    fleet.add_flags(&[&["--auth=keys", "--verify-states=false"], TIMING].concat());
     let current = std::mem::replace(&mut fleet.members[1].program, released);
     fleet.start_all().await;
     let ada = member_of(&fleet, &["ada"]).await;

@@ -355,8 +355,8 @@ settings! {
     /// Add this prefix to all object keys; clusters that share a bucket need different prefixes
     #[arg(long, value_name = "PREFIX", help_heading = "Storage")]
     s3_prefix: String,
-    /// Archive new log entries to the bucket at this interval, in milliseconds; if all nodes are lost, so are the
-    /// writes of the last interval [default: 1000]
+    /// Archive new log entries to the bucket at this interval, in milliseconds; with the durability `period`, the
+    /// loss of all nodes loses the writes of the last interval [default: 1000]
     #[arg(long, value_name = "MS", help_heading = "Storage")]
     s3_archive_ms: u64,
     /// Choose when a write is acknowledged: `period`, once a majority of nodes has it; `commit`, once it is also in the

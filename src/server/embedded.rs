@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use axum::Router;
+use axum::extract::Request;
+use axum::http::header::AUTHORIZATION;
+use axum::middleware::map_request;
 use common::config::Config;
 
 use super::data_directory::DataDirectory;
@@ -14,6 +17,12 @@ use super::{cluster, drain};
 use crate::api;
 
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A temporary node has no keys, so one in the environment is meant for another server.
+async fn drop_credential(mut request: Request) -> Request {
+    request.headers_mut().remove(AUTHORIZATION);
+    request
+}
 
 /// Starts a node, runs `client` with its HTTP routes, and then stops the node and deletes its data.
 pub async fn with_temporary_node<T>(
@@ -27,6 +36,7 @@ pub async fn with_temporary_node<T>(
     let services = node.services.clone();
     let routes = api::router(services.clone(), crate::grpc::admin(&services));
     let routes = api::protect(routes, &services.config, &services.access, None);
+    let routes = routes.layer(map_request(drop_credential));
     let work = async {
         let ready = tokio::time::timeout(READY_TIMEOUT, services.ready.ok()).await;
         ready.context("the local node did not become ready")?;

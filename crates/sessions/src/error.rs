@@ -202,6 +202,15 @@ pub enum Error {
         /// The task's id.
         task: String,
     },
+    /// As [`Self::TaskWaiting`], but the task continues only when an operator allows it.
+    #[error(
+        "nothing ran: task {task} is paused in this session, because the cluster was restored; run `mcp-v8 admin tasks \
+         resume`, end the task with `mcp-v8 task cancel --force`, or use a fork of the session"
+    )]
+    TaskHeld {
+        /// The task's id.
+        task: String,
+    },
     /// The session is an agent's workspace.
     #[error(
         "the session is an agent's workspace: it cannot be changed while the agent runs, and cannot be renamed, \
@@ -461,7 +470,7 @@ impl CallerError for Error {
             Self::HeapMismatch | Self::Reset => ErrorCode::HeapMismatch,
             Self::Moved => ErrorCode::SessionMoved,
             Self::Isolated | Self::LeaseExpired => ErrorCode::NoLeader,
-            Self::TaskWaiting { .. } => ErrorCode::SessionWaiting,
+            Self::TaskWaiting { .. } | Self::TaskHeld { .. } => ErrorCode::SessionWaiting,
             Self::TaskOver => ErrorCode::Cancelled,
             Self::HeldByAgent | Self::BeforeRefresh => ErrorCode::AgentState,
             Self::ResultCollected { .. } => ErrorCode::RunInterrupted,
@@ -505,7 +514,7 @@ impl CallerError for Error {
                 "add a node of that architecture, or move the session to this one with `mcp-v8 session migrate`",
             ),
             Self::NameClosed { .. } => Some(
-                "create the session first, with the allowlists that it should have, or use another name",
+                "create the session with POST /api/sessions and the allowlists that it should have, or use another name",
             ),
             Self::ChatName => Some(
                 "use another name; an admin reaches a chat under the owner that `mcp-v8 session list` shows for it",

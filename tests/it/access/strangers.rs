@@ -109,7 +109,8 @@ async fn a_key_admits_a_stranger_with_its_own_rights_until_it_is_revoked() {
     revoke.args(["key", "revoke", "ana", "--directory-path"]);
     let revoked = run(revoke.arg(server.directory.path())).await;
     assert_eq!(revoked.code, Some(0), "{revoked:?}");
-    assert_needs_key(remote(ana.request("GET /api/me")), "a revoked key").await;
+    assert_eq!(status(remote(ana.request("GET /api/me"))).await, 401);
+    assert_eq!(status(ana.request("GET /api/tags/plan")).await, 401);
 }
 
 #[tokio::test]

@@ -83,7 +83,7 @@ async fn restores_backup_to_one_node_and_grows_to_three() {
     let told =
         run_offline_backup_command(&["restore", text(&file), text(&into), "--node-id", "m1"]).await;
     assert_eq!(told.code, Some(0), "{told:?}");
-    assert!(told.err.contains("asks for approval again"), "{told:?}");
+    assert!(told.err.contains("revoked after the backup"), "{told:?}");
     let told: Value = serde_json::from_str(&told.out).expect("JSON");
     assert_eq!(told["state_hash"], verified["state_hash"]);
     assert_ne!(told["cluster_id"], verified["cluster_id"]);

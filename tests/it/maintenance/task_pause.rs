@@ -95,7 +95,7 @@ fn path_of(task: &Value) -> String {
 
 impl Unfinished {
     async fn create(fleet: &Fleet) -> Self {
-        let code = json!({"code": "await signal('go'); 'refunded'"});
+        let code = json!({"code": "await signal('go'); 'refunded'", "session": "refund"});
         let program = post(fleet, 0, "/api/tasks", code).await;
         wait_until("the program to wait", async || {
             fleet.get(0, &path_of(&program)).await.1["waiting"]["parked"] == true
@@ -111,6 +111,10 @@ impl Unfinished {
         let message = wait_for_problem(fleet, "tasks_paused").await;
         assert!(message.contains("before the restore"), "{message}");
         let url = fleet.members[index].url("");
+        let run = reqwest::Client::new().post(format!("{url}/api/exec"));
+        let run = run.json(&json!({"code": "1", "session": "refund"})).send();
+        let refusal = run.await.expect("a response").text().await.expect("a body");
+        assert!(refusal.contains("admin tasks resume"), "{refusal}");
         let fired = fired_times(fleet, index, &self.schedule).await;
         let signal = format!("{}/signals/go", path_of(&self.program));
         post(fleet, index, &signal, json!(1)).await;

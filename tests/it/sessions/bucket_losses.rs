@@ -401,9 +401,10 @@ async fn collects_the_garbage_of_earlier_releases() {
         bucket.discard("old", &node, "garbage").await;
         stop(node).await;
 
+        // The new node archives at once, and may then collect without being asked.
+        let before = bucket.keys("blobs/");
         let node = bucket.start(directory).await;
         wait_until_archived(&node).await;
-        let before = bucket.keys("blobs/");
         if directory == "empty" {
             // The old claim does not say where the log ends, so the garbage stays as long as the old archive.
             wait_until("the marker", async || !bucket.keys("/left").is_empty()).await;

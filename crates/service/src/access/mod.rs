@@ -1,4 +1,4 @@
-//! Authenticates callers by API key or signed token. With authentication off, a caller without a valid key is the
+//! Authenticates callers by API key or signed token. With authentication off, a caller without a key is the
 //! anonymous admin, and the front end decides whether to serve it.
 
 mod denied;
@@ -168,6 +168,8 @@ impl Access {
     #[boxed]
     pub async fn identify(&self, headers: &HeaderMap) -> Result<AuthenticatedCaller, Denied> {
         match self.verify(headers).await {
+            // The holder of a revoked key must not become the admin.
+            refused @ Err(Denied::UnknownKey | Denied::ExpiredKey { .. }) => refused,
             // Some clients always send a credential, as Dify does.
             Err(_) if !self.is_on() => Ok(AuthenticatedCaller {
                 identity: Identity::default(),

@@ -64,6 +64,19 @@ impl Sessions {
         Ok(WaitingTasks(tasks))
     }
 
+    /// Fails if one of the tasks waits for an operator after a restore, so that waiting for it is futile.
+    async fn refuse_held(&self, waiting: &WaitingTasks) -> Result<(), Error> {
+        let Some(hold) = self.inner.cluster.state().restore_hold().await? else {
+            return Ok(());
+        };
+        match waiting.0.iter().find(|task| hold.covers(task)) {
+            Some(task) => Err(Error::TaskHeld {
+                task: task.id.clone(),
+            }),
+            None => Ok(()),
+        }
+    }
+
     /// Refuses to move a session to `heap` if that would keep a waiting task's changes out of it.
     #[boxed]
     pub(crate) async fn require_may_move(
@@ -138,6 +151,7 @@ impl SessionLock {
         loop {
             let waiting = sessions.waiting_tasks(&id.0).await?;
             if inner.while_waiting == WhileWaiting::Refuse {
+                sessions.refuse_held(&waiting).await?;
                 waiting.refuse_overtaking()?;
             }
             let Some(holder) = waiting.0.iter().find(|task| task.holds_session(now_ms())) else {

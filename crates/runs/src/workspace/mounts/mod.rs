@@ -207,8 +207,7 @@ impl Mounts {
             .node
             .as_ref()
             .map_or("this program".to_owned(), |node| format!("node {node}"));
-        // Stdio clients of one node can have different mounts.
-        let there = (request.used_on.as_ref()).filter(|node| Some(*node) != self.node.as_ref());
+        let there = request.used_on.as_ref();
         let there = there.map(|node| format!(", which the session has used on node {node}"));
         let there = there.unwrap_or_default();
         let why =

@@ -398,13 +398,20 @@ async fn collects_the_garbage_of_earlier_releases() {
         let node = Node::spawn(command, 1).await;
         run(&node, "live", LARGE).await;
         run(&node, "garbage", NOISE).await;
+        let recorded = async || bucket.admin("old", &["blobs", "check"]).await["blobs"].as_u64();
+        let with_garbage = recorded().await;
         bucket.discard("old", &node, "garbage").await;
+        // On a slow machine, one `reclaim` of 0.2.0 can miss the blobs that it has just released.
+        wait_until("the garbage to lose its record", async || {
+            bucket.admin("old", &["reclaim"]).await;
+            recorded().await < with_garbage
+        })
+        .await;
         stop(node).await;
 
-        // The new node archives at once, and may then collect without being asked.
-        let before = bucket.keys("blobs/");
         let node = bucket.start(directory).await;
         wait_until_archived(&node).await;
+        let before = bucket.keys("blobs/");
         if directory == "empty" {
             // The old claim does not say where the log ends, so the garbage stays as long as the old archive.
             wait_until("the marker", async || !bucket.keys("/left").is_empty()).await;

@@ -58,7 +58,7 @@ pub(super) fn is_in_packages(relative: &Path) -> bool {
     names.any(|name| name == "node_modules" || name == "site-packages")
 }
 
-/// Whether git would accept a directory as its own. `has` tells whether the directory has an entry.
+/// Whether git would accept a directory as its own. `has` checks the directory for an entry.
 pub(super) fn has_git_markers(has: impl Fn(&str) -> bool) -> bool {
     has("HEAD") && (has("commondir") || (has("objects") && has("refs")))
 }

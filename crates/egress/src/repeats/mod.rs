@@ -230,7 +230,7 @@ impl RepeatTracker {
     }
 
     /// Records that the code makes a call of any kind. A timeout that only races a request leaves it in flight, and
-    /// shows only in that the code goes on although nothing has arrived.
+    /// is visible only because the code continues although nothing has arrived.
     pub fn note_call(&mut self) {
         if std::mem::take(&mut self.is_idle) {
             for call in self.open.values_mut() {

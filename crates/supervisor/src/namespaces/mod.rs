@@ -278,7 +278,7 @@ impl Init {
     }
 
     /// Adds covers while the program runs, and blocks until they are in place. `scratch` is that of the plan, and
-    /// `switches_user` tells whether the plan had `host_ids`.
+    /// `switches_user` is true if the plan had `host_ids`.
     ///
     /// # Errors
     /// The program has exited, or the kernel refused a step.

@@ -30,7 +30,7 @@ const QUEUE_RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
 pub const BATCH_MAX: usize = 100;
 /// Maximum number of undelivered events that a dispatcher tracks. Later ones stay in the queue.
 const PENDING_MAX: usize = 20_000;
-/// So many spans always fit in a setting. The next sender repeats the events of any further ones.
+/// This number of spans always fits in a setting. The next sender repeats the events of any further ones.
 const STORED_SPANS_MAX: usize = 56;
 
 /// A queue's errors are only logged, and the operation is retried.

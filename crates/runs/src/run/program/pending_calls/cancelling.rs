@@ -39,7 +39,7 @@ impl PendingCallTable {
     pub(super) fn call_refusal(&mut self, call: &OpenCall, origin: Origin) -> Option<Failure> {
         let is_forbidden = match (&call.stage, &call.client) {
             (_, Some(client)) if client.target.is_safe => false,
-            // Until the program is told, such a call is only held back. The cancellation then rejects it.
+            // Until the program gets the cancellation, such a call is only held back. The cancellation then rejects it.
             (Stage::Due, _) => self.is_cancelled,
             // Only a safe call has no description. A TCP connection has one, although it needs no step.
             (Stage::Safe, _) => self.is_cancelling() && !call.what.is_empty(),

@@ -9,7 +9,6 @@ use super::bucket::{LARGE, wait_until_archived};
 use super::bucket_fixture::{BucketFixture, assert_session_intact, create_session, stop, upload};
 use super::engines::admin;
 use super::packing::kill;
-use super::run;
 use crate::support::s3_server::{BUCKET, InjectedS3Error, KEY, SECRET};
 use crate::support::{Node, program, run as run_program, wait_until};
 
@@ -65,7 +64,13 @@ async fn reads_renewed_credentials() {
     let (status, reply) = node.exec(json!({"code": LARGE, "session": "late"})).await;
     assert_eq!(status, 503, "{reply}");
     write_token("third");
-    run(&node, "late", LARGE).await;
+    // Runs are refused until the node's next check of the bucket.
+    wait_until("a run with the renewed credentials", async || {
+        let (status, reply) = node.exec(json!({"code": LARGE, "session": "late"})).await;
+        assert!(status == 200 || status == 503, "{reply}");
+        reply["status"] == "completed"
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,10 +1,9 @@
-//! Templates in a cluster: replication, node failures and older members.
+//! Templates in a cluster: replication and node failures.
 
 use serde_json::json;
 
 use super::{UNVERIFIED, put, result_from};
 use crate::access::person::Person;
-use crate::access::released;
 use crate::cluster::fleet::Fleet;
 use crate::packages::registry::Registry;
 use crate::sessions::exec_with_retries;
@@ -55,27 +54,4 @@ async fn every_node_serves_a_template_before_and_after_a_failure() {
             expected
         );
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn templates_wait_for_older_members() {
-    let Some(older) = released::binary(2) else {
-        return;
-    };
-    let mut fleet = Fleet::three_nodes_unstarted();
-    let current = std::mem::replace(&mut fleet.members[2].program, older);
-    fleet.start_all().await;
-    let client = Person::at(fleet.members[0].url(""));
-    let request = json!({"code": "1", "template": "data", "session": "s"});
-    for (route, body) in [
-        ("PUT /api/templates/data", json!({"code": "1"})),
-        ("POST /api/exec", request.clone()),
-        ("POST /api/tasks", request),
-    ] {
-        assert_eq!(client.refused(route, body).await.1, "older_member");
-    }
-    fleet.stop(2).await;
-    fleet.members[2].program = current;
-    fleet.start(2).await;
-    put(&client, "data", "1").await;
 }

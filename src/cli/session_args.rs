@@ -20,6 +20,13 @@ pub struct SessionArgs {
 /// The options that `create` and `fork` share.
 #[derive(Debug, Args)]
 pub struct NewSessionArgs {
+    /// Limit the session's code to these comma-separated hosts, among those that the server allows; '' allows none
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
+    pub allow_net: Option<Vec<String>>,
+    /// Limit the session's code to these comma-separated MCP servers and tools, such as github or slack.post_*; ''
+    /// allows none [default: all; none with --allow-net]
+    #[arg(long, value_name = "TOOLS", value_delimiter = ',')]
+    pub allow_tools: Option<Vec<String>>,
     /// Attach a label for filtering; may be repeated
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = super::task_args::label)]
     pub labels: Vec<(String, String)>,
@@ -34,7 +41,14 @@ pub struct NewSessionArgs {
 impl NewSessionArgs {
     /// Returns a request that has only these options.
     pub fn into_body(self) -> CreateSessionBody {
+        // clap parses '' as one empty entry.
+        let entries = |mut list: Vec<String>| {
+            list.retain(|entry| !entry.is_empty());
+            list
+        };
         CreateSessionBody {
+            allow_net: self.allow_net.map(entries),
+            allow_tools: self.allow_tools.map(entries),
             labels: self.labels.into_iter().collect(),
             idle_secs: self.idle_secs,
             idempotency_key: self.idempotency_key,

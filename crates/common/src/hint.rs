@@ -84,6 +84,12 @@ hints! {
         model: "session_list lists the sessions",
         person: "`mcp-v8 session list` lists the sessions; `mcp-v8 session reflog SESSION` shows the last heap of a deleted session",
     }
+    /// A run does not create a session in place of a restricted one.
+    CreateSession {
+        http: "create the session with POST /api/sessions and the allowlists that it should have, or use another name",
+        model: "use another session, or ask the user to create this one again with its allowlists",
+        person: "`mcp-v8 session create SESSION` creates it, with --allow-net and --allow-tools if it should have them; or use another name",
+    }
     /// A template was not found.
     ListTemplates {
         http: "GET /api/templates lists the templates that you can use",

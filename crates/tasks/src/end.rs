@@ -24,6 +24,10 @@ const QUOTA_RETRY_MS_MIN: u64 = 1000;
 /// Maximum delay before retrying a task whose owner is over a quota, in milliseconds. The quota may be raised meanwhile.
 const QUOTA_RETRY_MS_MAX: u64 = 60_000;
 
+const CLOSED_NAME_REMEDY: &str = "create the session with the allowlists that it should have";
+const LOST_SESSION_REMEDY: &str = "the task is bound to the session in which it was created, so create the task or schedule again \
+                                   in an existing session";
+
 /// Builds the command that reports a finished execution to its task.
 pub(super) fn finish_command(
     task: &TaskRecord,
@@ -225,15 +229,20 @@ pub(super) fn not_run(task: &TaskRecord, error: &Error) -> FinishTask {
             ))
     );
     let has_lost_session = is_name_closed
-        || (code == ErrorCode::SessionNotFound && super::record::has_session_id(task));
+        || (code == ErrorCode::SessionNotFound && super::record::session_id(task).is_some());
     if !is_permanent_error(code) && !has_lost_session {
         let unbegun = is_transient(code);
         return lost_attempt(task, TaskFailure { unbegun, ..failure }, false);
     }
+    let message = match (has_lost_session, is_name_closed) {
+        (false, _) => error.to_string(),
+        (true, true) => format!("{error}; {CLOSED_NAME_REMEDY}"),
+        (true, false) => format!("{error}; {LOST_SESSION_REMEDY}"),
+    };
     FinishTask {
         last: true,
-        report: StoredReply::not_run(code, error.to_string()).encode(),
-        failure: Some(failure),
+        failure: Some(task_failure(code, &message)),
+        report: StoredReply::not_run(code, message).encode(),
         ..base_command(task)
     }
 }

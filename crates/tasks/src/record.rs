@@ -159,9 +159,9 @@ pub(super) fn name(record: &TaskRecord) -> Option<String> {
     options(record).ok()?.name
 }
 
-/// Whether the task runs only in the session with a given id.
-pub(super) fn has_session_id(record: &TaskRecord) -> bool {
-    options(record).is_ok_and(|options| options.session_id.is_some())
+/// The id of the only session in which the task runs, if it is bound to one.
+pub(super) fn session_id(record: &TaskRecord) -> Option<[u8; 16]> {
+    common::util::hex::decode(&options(record).ok()?.session_id?)
 }
 
 /// The summary of code that is stored in a blob. Empty for other tasks.

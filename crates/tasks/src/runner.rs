@@ -273,6 +273,13 @@ async fn run_one(inner: Arc<Inner>, caller: Caller, task: TaskRecord, stop: Canc
         }
         Err(end) => *end,
     };
+    if end.last
+        && !task.parent.is_empty()
+        && let Err(error) = inner.end_schedule_without_session(&task).await
+    {
+        // The next occurrence tries again.
+        tracing::debug!(task = task.id, %error, "cannot check the session of a schedule");
+    }
     if never_started(&end) {
         let until_retry = Duration::from_millis(end.retry_at_ms.saturating_sub(now_ms()));
         let delay = if until_retry > NOT_STARTED_DELAY {

@@ -1,18 +1,19 @@
-//! Cancels tasks, at a caller's request or when their engine is retired.
+//! Cancels tasks, at a caller's request, when their engine is retired, or when a schedule's session is deleted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::erased::boxed;
-use cluster::proto::CancelTask;
 use cluster::proto::command::Kind;
+use cluster::proto::{CancelTask, TaskRecord};
 use cluster::state::{Feature, PAGE_ROWS_MAX};
 use common::caller::Caller;
 use common::error_code::ErrorCode;
 use common::util::hex;
 use runs::run::StoredReply;
+use stored_data::proposal::Proposal;
 
-use super::{Error, StateConflict, Task, TaskId, Tasks};
+use super::{Error, Inner, StateConflict, Task, TaskId, Tasks, record};
 
 /// How long a cancel request waits for the task to finish. Most programs have nothing to clean up, so the caller
 /// usually sees the final state.
@@ -106,5 +107,36 @@ impl Tasks {
             }
         }
         Ok(())
+    }
+}
+
+impl Inner {
+    /// Fails the schedule of `occurrence` if it is bound to a deleted session, because no session gets that id again.
+    #[boxed]
+    pub(super) async fn end_schedule_without_session(
+        &self,
+        occurrence: &TaskRecord,
+    ) -> Result<(), Error> {
+        let Some(session_id) = record::session_id(occurrence) else {
+            return Ok(());
+        };
+        let deadline = Caller::anonymous_admin().deadline();
+        let state = self.cluster.linearizable(deadline).await?;
+        let is_schedule = |parent: TaskRecord| !parent.cron.is_empty();
+        if state.session(&session_id).await?.is_some()
+            || !state.task(&occurrence.parent).await?.is_some_and(is_schedule)
+        {
+            return Ok(());
+        }
+        let why = "the session to which the schedule is bound was deleted, or has expired; create the session again, \
+                   and then the schedule";
+        let kind = Kind::CancelTask(CancelTask {
+            id: occurrence.parent.clone(),
+            grace_ms: 0,
+            report: StoredReply::not_run(ErrorCode::SessionNotFound, why.to_owned()).encode(),
+        });
+        // A refusal means that the schedule has already ended.
+        let proposal = Proposal::internal(&self.cluster, kind, deadline);
+        Ok(proposal.send().await.map(drop)?)
     }
 }

@@ -95,11 +95,13 @@ async fn a_stale_id_reaches_no_other_session() {
     assert_eq!(get(&node, &format!("{path}?session_id=x")).await.0, 400);
     let mut yearly = request.clone();
     yearly["cron"] = json!("0 0 1 1 *");
-    let (_, schedule) = post(&node, "/api/tasks", yearly).await;
-    let trigger = format!(
-        "/api/tasks/{}/trigger",
-        schedule["task_id"].as_str().expect("a task")
-    );
+    // A schedule ends with the first task that finds its session deleted.
+    let mut triggers = Vec::new();
+    for _ in 0..2 {
+        let (_, schedule) = post(&node, "/api/tasks", yearly.clone()).await;
+        let schedule_id = schedule["task_id"].as_str().expect("a task");
+        triggers.push(format!("/api/tasks/{schedule_id}/trigger"));
+    }
 
     let replace = async {
         assert_eq!(delete(&node, path).await, 204);
@@ -147,7 +149,7 @@ async fn a_stale_id_reaches_no_other_session() {
             let problem: Value = response.expect("a response").json().await.expect("JSON");
             assert_eq!(problem["code"], "session_not_found", "{route}: {problem}");
         }
-        let (_, task) = post(&node, &trigger, json!({})).await;
+        let (_, task) = post(&node, &triggers[usize::from(is_replaced)], json!({})).await;
         let task_id = task["task_id"].as_str().expect("a task");
         let (_, task) = get(&node, &format!("/api/tasks/{task_id}?wait=60")).await;
         assert_eq!(task["status"], "failed", "{task}");

@@ -189,6 +189,7 @@ fn move_level(command: &proto::MoveSession) -> u32 {
         .max(used(!command.engine_id.is_empty(), EngineMoves))
         .max(used(!command.notice.is_empty(), MovePolicies))
         .max(used(command.restrictions.is_some(), HeapAllowlists))
+        .max(used(command.spares_waiting_tasks, WaitingTaskGuards))
 }
 
 fn create_task_level(create: &proto::CreateTask) -> u32 {
@@ -213,6 +214,7 @@ fn step_level(step: &proto::TaskStep) -> u32 {
         .max(used(!step.requires.is_empty(), Approvals))
         .max(used(!step.client_calls.is_empty(), ClientTools))
         .max(used(step.session_hold.is_some(), SessionHolds))
+        .max(used(step.session_fence() > 0, WaitingTaskGuards))
 }
 
 fn approval_level(decide: &proto::DecideApproval) -> u32 {

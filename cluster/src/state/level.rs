@@ -123,6 +123,8 @@ pub enum Feature {
     RestoredTasks,
     /// Heaps have allowlists, a reset narrows a session's, and a run does not recreate a restricted session.
     HeapAllowlists,
+    /// Resets, takeovers and agents are ordered against a program's first step.
+    WaitingTaskGuards,
     /// Each person in Open WebUI is an owner, whose usage and erasure are part of those of the key's owner.
     ChatOwners,
     /// Input on a TCP connection wakes the program that waits with it, on the same node.
@@ -181,6 +183,7 @@ impl Feature {
             | Self::MovePolicies => 13,
             Self::RestoredTasks
             | Self::HeapAllowlists
+            | Self::WaitingTaskGuards
             | Self::ChatOwners
             | Self::ConnectionWakes => 14,
         }
@@ -195,6 +198,16 @@ pub(crate) fn preferred_features(kind: &Kind, principal: &str, owner: &str) -> &
             what: Some(proto::hand_over::What::TaskId(_)),
             ..
         }) => &[Feature::TransferredTasks],
+        // A transfer, an erasure and an agent's deletion close a name only in a state of this level.
+        Kind::HandOver(proto::HandOver {
+            what: Some(proto::hand_over::What::SessionId(_)),
+            ..
+        }) => &[Feature::HeapAllowlists],
+        Kind::CreateSession(create)
+            if !create.allow_net.is_empty() || !create.allow_tools.is_empty() =>
+        {
+            &[Feature::HeapAllowlists]
+        }
         Kind::MoveSession(_) => &[Feature::SessionIdentity],
         Kind::PutBlob(_) if !owner.is_empty() => &[Feature::Purges],
         _ if principal.is_empty() => &[],

@@ -287,13 +287,20 @@ pub(super) fn session_name(name: &str) -> Bytes {
     Table::SessionNames.key(&[name.as_bytes()])
 }
 
-/// The prefix of an owner's closed session names.
+/// The prefix of an owner's closed session names. The row with this key has the next slot of their ring.
 pub(super) fn closed_names(owner: &str) -> Bytes {
     Table::Meta.key(&[b"closed-name/", owner.as_bytes(), &[0]])
 }
 
-/// The key of an empty row that exists while the last session of this name had allowlists. It holds a hash, so that it
-/// can outlive the erasure of that session.
+/// The key of a slot in the ring of an owner's closed names. Its value is a [`closed_name`] key.
+pub(super) fn closed_name_slot(owner: &str, slot: u64) -> Bytes {
+    [&closed_names(owner)[..], &slot.to_be_bytes()[..]]
+        .concat()
+        .into()
+}
+
+/// The key of a row that exists while the last session of this name had allowlists. Its value is the name's slot. The
+/// key holds a hash, so that it can outlive the erasure of that session.
 pub(super) fn closed_name(name: &str) -> Bytes {
     let owner = Name::from_stored(name).owner().to_owned();
     let hash: [u8; 32] = Sha256::digest(name).into();

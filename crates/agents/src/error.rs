@@ -165,6 +165,7 @@ impl Error {
             Reason::KeyReused => Self::KeyReused,
             Reason::Quota => OverQuota::of(refused).into(),
             Reason::TaskFenced => Self::TaskOver,
+            Reason::TaskWaiting => sessions::Error::TaskBeganWaiting.into(),
             Reason::Conflict => Self::Changed,
             Reason::StaleIncarnation => ProposeError::NotMember.into(),
             Reason::Erasing => ProposeError::Erasing.into(),

@@ -65,6 +65,7 @@ use cluster::state::{Feature, PAGE_ROWS_MAX, StateReader};
 use common::audit::Audit;
 use common::caller::{Caller, Owner, Role, Scope};
 use common::config::Config;
+use common::error_code::{CallerError as _, ErrorCode};
 use common::fair_semaphore::FairSemaphore;
 use models::Models;
 use runs::executions::Executions;
@@ -336,10 +337,19 @@ impl Agents {
 
     /// Commits a command for the agent `id`, and waits until this node has applied it.
     async fn propose(&self, caller: &Caller, id: &str, kind: Kind) -> Result<Outcome, Error> {
-        Proposal::by(&self.0.parts.cluster, kind, caller)
+        let outcome = Proposal::by(&self.0.parts.cluster, kind, caller)
             .applied_locally()
             .commit(|refused| Error::refused(refused, id))
-            .await
+            .await;
+        let is_session_waiting = |error: &Error| error.code() == ErrorCode::SessionWaiting;
+        // The refusal does not name the task.
+        if outcome.as_ref().is_err_and(is_session_waiting)
+            && let Some(agent) = self.state().agent(id).await?
+        {
+            let sessions = self.0.parts.executions.sessions()?;
+            sessions.require_no_waiting_task(&agent.session_id).await?;
+        }
+        outcome
     }
 }
 

@@ -202,6 +202,12 @@ pub enum Error {
         /// The task's id.
         task: String,
     },
+    /// As [`Self::TaskWaiting`], but the state machine found the task, and does not name it.
+    #[error(
+        "nothing changed: a task has just begun to wait in this session; wait for the task, cancel it, or use a fork of the \
+         session"
+    )]
+    TaskBeganWaiting,
     /// As [`Self::TaskWaiting`], but the task continues only when an operator allows it.
     #[error(
         "nothing ran: task {task} is paused in this session, because the cluster was restored; run `mcp-v8 admin tasks \
@@ -378,6 +384,7 @@ impl Error {
         match refusal.reason() {
             Reason::NotFound => Self::NotFound { name: name() },
             Reason::NameClosed => Self::NameClosed { name: name() },
+            Reason::TaskWaiting => Self::TaskBeganWaiting,
             Reason::Exists => Self::Exists { name: name() },
             Reason::Fenced => Self::Moved,
             Reason::Conflict => Self::HeapMismatch,
@@ -470,7 +477,9 @@ impl CallerError for Error {
             Self::HeapMismatch | Self::Reset => ErrorCode::HeapMismatch,
             Self::Moved => ErrorCode::SessionMoved,
             Self::Isolated | Self::LeaseExpired => ErrorCode::NoLeader,
-            Self::TaskWaiting { .. } | Self::TaskHeld { .. } => ErrorCode::SessionWaiting,
+            Self::TaskWaiting { .. } | Self::TaskBeganWaiting | Self::TaskHeld { .. } => {
+                ErrorCode::SessionWaiting
+            }
             Self::TaskOver => ErrorCode::Cancelled,
             Self::HeldByAgent | Self::BeforeRefresh => ErrorCode::AgentState,
             Self::ResultCollected { .. } => ErrorCode::RunInterrupted,
@@ -513,9 +522,7 @@ impl CallerError for Error {
             Self::Architecture { .. } => Some(
                 "add a node of that architecture, or move the session to this one with `mcp-v8 session migrate`",
             ),
-            Self::NameClosed { .. } => Some(
-                "create the session with POST /api/sessions and the allowlists that it should have, or use another name",
-            ),
+            Self::NameClosed { .. } => Some(Hint::CreateSession.http()),
             Self::ChatName => Some(
                 "use another name; an admin reaches a chat under the owner that `mcp-v8 session list` shows for it",
             ),

@@ -124,7 +124,10 @@ impl Inner {
         let state = self.cluster.linearizable(deadline).await?;
         let is_schedule = |parent: TaskRecord| !parent.cron.is_empty();
         if state.session(&session_id).await?.is_some()
-            || !state.task(&occurrence.parent).await?.is_some_and(is_schedule)
+            || !state
+                .task(&occurrence.parent)
+                .await?
+                .is_some_and(is_schedule)
         {
             return Ok(());
         }

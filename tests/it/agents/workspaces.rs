@@ -77,3 +77,38 @@ async fn a_crash_during_creation_leaves_no_workspace() {
     fleet.start(node).await;
     assert_eq!(sessions().await, json!([]));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_task_that_waits_in_a_workspace_keeps_its_changes() {
+    let steps = json!([call("run_js", json!({"code": "globalThis.ledger = []"}))]);
+    let model = StandIn::start(json!({"prepare": steps})).await;
+    let (_node, api) = start_node(&model, &[VERIFY_STATES]).await;
+    let agent = api.start(json!({"prompt": "prepare"})).await;
+    api.stopped(&agent, "idle").await;
+    let session = text(&api.get(&agent).await["session"]).to_owned();
+    let run = |code: &str| json!({"session": session, "code": code});
+    let task = run("await signal('go'); ledger.push(1)");
+    let task = api.json("POST /api/tasks", task).await;
+    let task = format!("/api/tasks/{}", text(&task["task_id"]));
+    wait_until("the task to wait", async || {
+        api.get(&task).await["status"] == "waiting"
+    })
+    .await;
+    let message = format!("POST {agent}/messages");
+    let reset = format!("POST /api/sessions/{session}/reset");
+    for (what, body) in [
+        ("POST /api/exec", run("ledger.length")),
+        (message.as_str(), json!({"text": "prepare"})),
+        (reset.as_str(), json!({"commit": 0})),
+    ] {
+        let refusal = api.refusal(what, body).await;
+        assert_eq!(refusal, "409 session_waiting", "{what}");
+    }
+    api.json(&format!("POST {task}/signals/go"), json!({}))
+        .await;
+    let ended = api.get(&format!("{task}?wait=60")).await;
+    assert_eq!(ended["status"], "succeeded", "{ended}");
+    let ledger = api.json("POST /api/exec", run("ledger")).await;
+    assert_eq!(ledger["result"], json!([1]));
+    api.json(&message, json!({"text": "prepare"})).await;
+}

@@ -97,9 +97,11 @@ async fn heaps_carry_the_allowlists_of_their_session() {
     let open = client.runs("open", "1").await["heap"].clone();
     for target in [&heap, &open] {
         let reset = json!({"heap": target});
-        client
+        let session = client
             .succeeds("POST /api/sessions/open/reset", reset)
             .await;
+        let is_warned = session["warnings"].to_string().contains("allow_net");
+        assert_eq!(is_warned, *target == heap, "{session}");
         fixture.assert_denied(json!({"session": "open"})).await;
     }
 
@@ -198,6 +200,7 @@ async fn a_schedule_never_runs_without_its_sessions_allowlists() {
         fixture.end_of(&format!("/api/tasks/{id}")).await["report"].clone()
     };
     let bound = schedule("closed").await;
+    let replaced = schedule("closed").await;
     let earlier = schedule("later").await;
     fixture
         .create(json!({"name": "later", "allow_net": []}))
@@ -207,9 +210,18 @@ async fn a_schedule_never_runs_without_its_sessions_allowlists() {
         fixture.delete(session).await;
         let report = trigger(schedule).await;
         assert_eq!(report["error"]["code"], "session_not_found", "{report}");
+        assert!(report.to_string().contains("create the"), "{report}");
     }
+    let ended = fixture.client.get(&bound).await;
+    assert_eq!(ended["status"], "failed", "{ended}");
+    assert_eq!(ended["report"]["error"]["code"], "session_not_found");
+    // This schedule is not bound to an id, and continues in the next session of the name.
+    fixture
+        .create(json!({"name": "later", "allow_net": []}))
+        .await;
+    assert_eq!(trigger(&earlier).await["result"], DENIED);
     fixture.create(json!({"name": "closed"})).await;
-    let report = trigger(&bound).await;
+    let report = trigger(&replaced).await;
     assert_eq!(report["error"]["code"], "session_not_found", "{report}");
     assert_eq!(fixture.web.requests().len(), 0);
 }

@@ -5,12 +5,14 @@
 //! | RecordApply | the number follows the agent's | replaces the agent's apply history |
 //! | | otherwise | no change, because a node that recovers an apply may repeat the command |
 //! | RefreshAgent | the agent has a task, or its workspace or apply history has changed | CONFLICT |
+//! | | a task waits in the workspace | TASK_WAITING |
 //! | | otherwise | moves the workspace and the base, replaces the apply history, and appends the event |
 
 use super::agent_rows::{self, require_agent};
 use super::owners::{self, Charge};
 use super::{
     Abort, Context, Outcome, Transaction, View, blobs, done, garbage, limits, require, sessions,
+    waiting_tasks,
 };
 use crate::proto::{self, Reason};
 use crate::state::table;
@@ -60,6 +62,7 @@ pub(super) fn refresh<V: View>(
     )?;
     let is_current = agent.task.is_empty() && history.number == agent.applies.saturating_add(1);
     require(is_current, Reason::Conflict)?;
+    waiting_tasks::require_none_in_workspace(rows, &agent.session_id)?;
     let advance = proto::MoveSession {
         session_id: agent.session_id.clone(),
         heap_id: command.heap_id,

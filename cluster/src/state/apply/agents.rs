@@ -6,6 +6,7 @@
 //! | | the id is taken / the session is unknown / it belongs to an agent | EXISTS / NOT_FOUND / HELD_BY_AGENT |
 //! | | otherwise | creates an idle agent, then applies the message |
 //! | MessageAgent | the idempotency key was already used | no change, or KEY_REUSED |
+//! | | another task waits in the workspace | TASK_WAITING |
 //! | | the agent has a task / has none | appends the message / also creates the task and locks the workspace |
 //! | AdvanceAgent | the checkpoint is already applied | no change |
 //! | | the agent's task is not running with this fence | TASK_FENCED |
@@ -25,7 +26,8 @@ use super::agent_rows::{self, AGENT_DATA_BYTES_MAX, require_agent};
 use super::owners::Charge;
 use super::{
     Abort, Context, Outcome, Transaction, View, blobs, contributors, done, garbage, idempotency,
-    limits, notifications, owners, programs, refuse, require, sessions,
+    limits, notifications, owners, programs, refuse, require, restrictions, sessions,
+    waiting_tasks,
 };
 use crate::proto::{self, AgentRecord, AgentState, Reason, SessionRecord, TaskRecord, TaskState};
 use crate::state::table;
@@ -147,6 +149,7 @@ fn deliver<V: View>(
     if agent.task.is_empty() {
         let task = message.task.unwrap_or_default();
         require(task.session.is_empty(), Reason::Invalid)?;
+        waiting_tasks::require_none_in_workspace(rows, &agent.session_id)?;
         agent.task = agent_rows::create_task(rows, context, agent, task)?;
         agent.task_failure.clear();
         agent.set_state(AgentState::Running);
@@ -252,6 +255,7 @@ pub(super) fn delete<V: View>(
         rows.put(session_key, &session)?;
         let delete = proto::DeleteSession {
             session_id: std::mem::take(&mut agent.session_id),
+            closes_name: restrictions::may_close_names(rows)?,
             ..proto::DeleteSession::default()
         };
         sessions::delete(rows, context, &delete)?;

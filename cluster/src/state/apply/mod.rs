@@ -77,7 +77,7 @@ use crate::command::Command;
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
 use crate::proto::{self, Reason, Refused, Reply};
-use crate::state::table;
+use crate::state::{Feature, table};
 use crate::types::StoredMembership;
 
 /// The result of applying one log entry.
@@ -231,6 +231,11 @@ fn raise_level<V: View>(transaction: &mut Transaction<V>, level: u32) -> Result<
         transaction.put_bytes(key, u64::from(level).encode_to_vec().into())?;
     }
     Ok(())
+}
+
+/// Whether the state already needs the feature's level, so that a command of any level may use the feature.
+fn has_level_of<V: View>(rows: &mut Transaction<V>, feature: Feature) -> Result<bool, StoreError> {
+    Ok(level_of(rows.get(&table::level())?)? >= feature.level())
 }
 
 /// Decodes the feature level row. A missing row means level 1.

@@ -5,6 +5,7 @@
 //! | CommitHeap with a step, TaskStep | the task is not running with this fence | TASK_FENCED |
 //! | | the program (before its first step, its session) is not at the parent heap | CONFLICT |
 //! | | the engine is retired | WRONG_STATE |
+//! | | a first step with `session_fence`: an agent has started / the session has another fence | HELD_BY_AGENT / FENCED |
 //! | | otherwise | moves the program to the heap, deletes read inbox messages, and delivers buffered signals |
 //! | with `follows` (a cut) | the commit has a parent, or the program started in a session | CONFLICT |
 //! | | otherwise | also releases the steps before the previous cut |
@@ -53,7 +54,7 @@ pub(super) fn step<V: View>(
     let mut task = before.clone();
     let mut program = match (task.program.take(), &made) {
         (Some(program), _) => program,
-        (None, Some(made)) => Box::new(begin(rows, step.session_id, made)?),
+        (None, Some(made)) => Box::new(begin(rows, &step, made)?),
         (None, None) => return refuse(Reason::WrongState),
     };
     if let Some(made) = made {
@@ -109,7 +110,7 @@ pub(super) fn step<V: View>(
         .filter(|it| !is_answered(it.call));
     program.under_way = under_way.collect();
     program.hold_until_ms = match step.session_hold {
-        Some(hold) if waiting_tasks::add(rows, &task.id, &program)? => hold.until_ms,
+        Some(hold) if waiting_tasks::add(rows, &task, &program)? => hold.until_ms,
         _ => 0,
     };
     program.hindrance.clear();
@@ -222,9 +223,10 @@ pub(super) fn wake(task: &mut TaskRecord, time_ms: u64) {
 
 fn begin<V: View>(
     rows: &mut Transaction<V>,
-    session_id: Vec<u8>,
+    step: &proto::TaskStep,
     made: &StepCommit,
 ) -> Result<TaskProgram, Abort> {
+    let session_id = step.session_id.clone();
     let engine = engines::get(rows, &made.engine_id)?;
     require(
         engine.is_some_and(|it| it.state() != EngineState::Retired),
@@ -237,6 +239,11 @@ fn begin<V: View>(
             _ => return refuse(Reason::Conflict),
         },
     };
+    if step.session_fence() > 0 {
+        require(session.accepts_run("", Some(&step.id)), Reason::HeldByAgent)?;
+        // A node that has taken the session over may already have admitted a run.
+        require(session.fence == step.session_fence(), Reason::Fenced)?;
+    }
     Ok(TaskProgram {
         engine_id: made.engine_id.clone(),
         session_id,

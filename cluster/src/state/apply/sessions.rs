@@ -14,6 +14,7 @@
 //! | | the heap has no commit / belongs to another engine | NOT_FOUND / INVALID |
 //! | | otherwise | creates an unclaimed session at that heap |
 //! | MoveSession | the session is not at `if_heap` | CONFLICT |
+//! | | with `spares_waiting_tasks`, a task waits in the session | TASK_WAITING |
 //! | | the given engine is unknown / retired | NOT_FOUND / WRONG_STATE |
 //! | | the heap has no commit / belongs to another engine | NOT_FOUND / INVALID |
 //! | | otherwise | moves the session; the log index is the new fence, so a run in progress cannot commit |
@@ -32,7 +33,7 @@ use base::names::Name;
 use super::owners::Charge;
 use super::{
     Abort, Context, Outcome, Transaction, View, done, engines, garbage, idempotency, left_heaps,
-    limits, nodes, owners, refuse, refuse_as, require, restrictions,
+    limits, nodes, owners, refuse, refuse_as, require, restrictions, waiting_tasks,
 };
 use crate::proto::{self, CommitRecord, EngineState, LeftBy, Reason, SessionRecord};
 use crate::state::{Feature, table};
@@ -187,6 +188,9 @@ pub(super) fn move_to<V: View>(
     require(!record.locked, Reason::HeldByAgent)?;
     if let Some(expected) = &command.if_heap {
         require(record.heap_id == *expected, Reason::Conflict)?;
+    }
+    if command.spares_waiting_tasks && record.heap_id != command.heap_id {
+        waiting_tasks::require_none(rows, &record)?;
     }
     let left = record.clone();
     // Another history may move, unless the owner has chosen this engine.

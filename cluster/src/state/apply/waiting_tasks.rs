@@ -1,9 +1,9 @@
 //! Maintains each session's list of unfinished durable programs, whose changes another run would keep out of it.
 
 use super::task_rows::is_live;
-use super::{StoreError, Transaction, View};
-use crate::proto::{SessionRecord, TaskProgram, TaskRecord};
-use crate::state::table;
+use super::{Abort, StoreError, Transaction, View, has_level_of, require};
+use crate::proto::{Reason, SessionRecord, TaskProgram, TaskRecord, TaskStep};
+use crate::state::{Feature, table};
 
 /// Maximum length of a session's list. When it is full, the newest task replaces the last.
 const LISTED_MAX: usize = 16;
@@ -30,19 +30,60 @@ impl TaskRecord {
     }
 }
 
-/// Adds a task to its session's list. Returns false if the session has moved on or belongs to an agent.
+impl TaskStep {
+    /// The fence that the session must have at a first step, or 0.
+    pub fn session_fence(&self) -> u64 {
+        self.session_hold.map_or(0, |hold| hold.session_fence)
+    }
+}
+
+/// Rejects a command that would keep the changes of a waiting task out of `session`.
+pub(super) fn require_none<V: View>(
+    rows: &mut Transaction<V>,
+    session: &SessionRecord,
+) -> Result<(), Abort> {
+    for id in &session.waiting_tasks {
+        let task = rows.record::<TaskRecord>(&table::task(id))?;
+        let is_waiting = task.is_some_and(|task| task.can_advance(session));
+        require(!is_waiting, Reason::TaskWaiting)?;
+    }
+    Ok(())
+}
+
+/// Rejects the start or the refresh of an agent in whose workspace a task waits.
+pub(super) fn require_none_in_workspace<V: View>(
+    rows: &mut Transaction<V>,
+    session_id: &[u8],
+) -> Result<(), Abort> {
+    if has_level_of(rows, Feature::WaitingTaskGuards)?
+        && let Some(session) = rows.record::<SessionRecord>(&table::session(session_id))?
+    {
+        require_none(rows, &session)?;
+    }
+    Ok(())
+}
+
+/// Adds a task to its session's list. Returns false if the session has moved on, or the task is an agent's tool call,
+/// which the lock on the workspace protects.
 pub(super) fn add<V: View>(
     rows: &mut Transaction<V>,
-    id: &str,
+    task: &TaskRecord,
     program: &TaskProgram,
 ) -> Result<bool, StoreError> {
+    let id = task.id.as_str();
     let key = table::session(&program.session_id);
     let session = rows.record::<SessionRecord>(&key)?;
-    let Some(mut session) = session
-        .filter(|session| session.heap_id == program.session_heap && session.agent.is_empty())
+    let Some(mut session) = session.filter(|session| session.heap_id == program.session_heap)
     else {
         return Ok(false);
     };
+    let is_listable = session.agent.is_empty()
+        || (task.agent.is_empty()
+            && !session.locked
+            && has_level_of(rows, Feature::WaitingTaskGuards)?);
+    if !is_listable {
+        return Ok(false);
+    }
     if session.waiting_tasks.iter().any(|listed| listed == id) {
         return Ok(true);
     }

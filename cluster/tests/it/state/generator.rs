@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use cluster::command::Command;
 use cluster::proto::command::Kind;
 use cluster::proto::{self, EngineState, Origin};
+use cluster::state::CommandPolicy;
 use cluster::types::{Entry, EntryPayload, LeaderId, LogId, Member, Membership};
 
 use super::client_calls;
@@ -72,6 +73,7 @@ impl LogGenerator {
             _ => "",
         };
         let level = match &kind {
+            _ if CommandPolicy::of(&kind).level == 14 => 14,
             Kind::TaskCallsOut(command) if !command.connection.is_empty() => 13,
             Kind::ClaimClientCalls(_) | Kind::AnswerClientCall(_) => 10,
             Kind::TaskStep(step) if !step.client_calls.is_empty() => 10,
@@ -269,8 +271,7 @@ pub fn prelude() -> Vec<Kind> {
             if_heap: Some(id(1)),
             engine_id: Vec::new(),
             keeps_left: false,
-            notice: String::new(),
-            restrictions: None,
+            ..proto::MoveSession::default()
         }),
         Kind::RenameSession(proto::RenameSession {
             session_id: id(2),
@@ -342,8 +343,7 @@ pub fn prelude() -> Vec<Kind> {
             if_heap: Some(Vec::new()),
             engine_id: id(1),
             keeps_left: false,
-            notice: String::new(),
-            restrictions: None,
+            ..proto::MoveSession::default()
         }),
         Kind::AssignTask(assign(4, 2, 1)),
         Kind::CommitHeap(proto::CommitHeap {
@@ -365,8 +365,7 @@ pub fn prelude() -> Vec<Kind> {
             if_heap: None,
             engine_id: Vec::new(),
             keeps_left: true,
-            notice: String::new(),
-            restrictions: None,
+            ..proto::MoveSession::default()
         }),
         Kind::CreateSession(create_session(4, 3)),
         Kind::RenameSession(proto::RenameSession {
@@ -476,6 +475,15 @@ pub fn prelude() -> Vec<Kind> {
     commands
 }
 
+fn restrictions(host: u64) -> proto::Restrictions {
+    proto::Restrictions {
+        allow_net: vec![proto::HostList {
+            hosts: vec![format!("host-{host}")],
+        }],
+        allow_tools: Vec::new(),
+    }
+}
+
 fn pause_schedule(task: u64, resume_at_ms: u64) -> Kind {
     Kind::PauseSchedule(proto::PauseSchedule {
         id: format!("task-{task}"),
@@ -510,6 +518,18 @@ fn random_command(draws: &mut SeededRng) -> Kind {
     let if_version = draws.once_in(4).then(|| draws.below(200));
     match draws.below(50) {
         40.. => history::random_command(draws),
+        0 if draws.once_in(2) => Kind::RestrictHeap(proto::RestrictHeap {
+            heap_id: id(draws.below(31)),
+            restrictions: Some(restrictions(few)),
+        }),
+        4 if draws.once_in(2) => Kind::WakeTask(proto::WakeTask {
+            id: format!("task-{}", 6 + few % 2),
+            fence: [PROGRAM_ASSIGNED, APPROVALS_ASSIGNED][draws.below(2) as usize],
+        }),
+        16 if draws.once_in(2) => Kind::TaskStep(proto::TaskStep {
+            wake_ms: Some(u64::MAX),
+            ..approval_step(7, APPROVALS_ASSIGNED, &[1, 2])
+        }),
         0 => register(node),
         1 => up(node, incarnation),
         2 => Kind::NodeDown(proto::NodeDown { node, incarnation }),
@@ -553,7 +573,7 @@ fn random_command(draws: &mut SeededRng) -> Kind {
             session_id: id(few),
             if_heap: draws.once_in(2).then(|| id(1 + draws.below(7))),
             keeps_left: draws.once_in(2),
-            closes_name: false,
+            closes_name: draws.once_in(2),
         }),
         12 => Kind::CreateTask(proto::CreateTask {
             parent_heap: match draws.once_in(2) {
@@ -583,7 +603,13 @@ fn random_command(draws: &mut SeededRng) -> Kind {
             before_ms: 1_700_000_000_000 + draws.below(4000),
             limit: 3,
         }),
-        18 => Kind::CreateSession(create_session(few, draws.below(7))),
+        18 => Kind::CreateSession(proto::CreateSession {
+            allow_net: match draws.once_in(2) {
+                true => restrictions(few).allow_net,
+                false => Vec::new(),
+            },
+            ..create_session(few, draws.below(7))
+        }),
         19 => Kind::MoveSession(proto::MoveSession {
             session_id: id(few),
             heap_id: id(1 + draws.below(6)),
@@ -594,14 +620,15 @@ fn random_command(draws: &mut SeededRng) -> Kind {
             },
             keeps_left: draws.once_in(2),
             notice: String::new(),
-            restrictions: None,
+            restrictions: draws.once_in(4).then(|| restrictions(few)),
+            spares_waiting_tasks: draws.once_in(2),
         }),
         20 => Kind::RenameSession(proto::RenameSession {
             session_id: id(few),
             name: format!("session-{}", draws.below(8)),
             replace: draws.once_in(2),
             keeps_left: draws.once_in(2),
-            closes_name: false,
+            closes_name: draws.once_in(2),
         }),
         22 => Kind::CollectGarbage(proto::CollectGarbage {
             heaps_before_ms: 1_700_000_000_000 + draws.below(4000),

@@ -110,8 +110,7 @@ async fn session_changes_engine_only_when_one_is_given() {
             if_heap: Some(id(4)),
             engine_id,
             keeps_left: false,
-            notice: String::new(),
-            restrictions: None,
+            ..proto::MoveSession::default()
         })
     };
     // At the base level, a session cannot change its engine.

@@ -30,3 +30,4 @@ mod sessions;
 mod snapshots;
 mod tasks;
 mod templates;
+mod waiting_tasks;

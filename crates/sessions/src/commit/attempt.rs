@@ -113,6 +113,13 @@ impl Attempt {
         if let Some(session) = run.migrated_session {
             allowlists = allowlists.and(Box::pin(inner.allowlists_of_session(session)).await?);
         }
+        if let Some(step) = &mut reply.step
+            && let Some(hold) = &mut step.session_hold
+            && let Some(task) = &run.task
+            && let Some(claim) = lock.claim(&state)
+        {
+            hold.session_fence = lock.sessions.first_step_fence(claim, &task.id).await?;
+        }
         let engine = process.session.engine().id();
         let pinned_heap = lock.heap().filter(|_| process.session.is_pinned());
         let attempt = fork.attach(&mut process.session);

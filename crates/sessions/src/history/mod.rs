@@ -78,7 +78,7 @@ pub struct SessionInfo {
     pub used_ms: u64,
     /// The stored size of the history's deltas and file contents. Computed only on request.
     pub history_bytes: Option<u64>,
-    /// Warnings about a session that has just been created from a heap.
+    /// Warnings about a session that has just been created from a heap, or reset to one.
     pub warnings: Vec<String>,
 }
 

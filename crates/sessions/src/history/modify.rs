@@ -16,6 +16,9 @@ use super::create::allowlists_of;
 use crate::ownership::check_name;
 use crate::{Error, HeapId, Point, SessionInfo, Sessions};
 
+const NARROWED_WARNING: &str = "the session has gained the heap's `allow_net` and `allow_tools`, and keeps them after any later \
+                                reset; to work without them, create another session from its previous heap";
+
 impl Sessions {
     /// Moves a session to a point in its history or to any other heap, and switches it to that heap's engine. A run
     /// in progress is discarded. The session keeps its allowlists, and gains those of the heap.
@@ -56,8 +59,10 @@ impl Sessions {
         }
         let own = allowlists_of(&record);
         let narrowed = own.clone().and(self.allowlists_at(heap).await?);
+        let is_narrowed = narrowed != own;
         let reset = Kind::MoveSession(MoveSession {
-            restrictions: (narrowed != own).then(|| narrowed.into()),
+            restrictions: is_narrowed.then(|| narrowed.into()),
+            spares_waiting_tasks: self.guards_waiting_tasks(),
             session_id: record.id,
             heap_id: HeapId::to_record(heap),
             if_heap: if_heap.map(|heap| heap.0.to_vec()),
@@ -66,7 +71,11 @@ impl Sessions {
             notice: String::new(),
         });
         let index = self.write(caller, reset, &name, heap, deadline).await?;
-        self.info_after_write(&name, Some(index), deadline).await
+        let mut info = self.info_after_write(&name, Some(index), deadline).await?;
+        if is_narrowed {
+            info.warnings.push(NARROWED_WARNING.to_owned());
+        }
+        Ok(info)
     }
 
     /// Moves a session to `heap` of `engine`, or to its base image, unless the head has changed since `record` was read.
@@ -90,6 +99,7 @@ impl Sessions {
             keeps_left: self.supports_reflog(),
             notice,
             restrictions: None,
+            spares_waiting_tasks: self.guards_waiting_tasks(),
         });
         self.write(caller, command, &name, heap, caller.deadline())
             .await

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use base::erased::boxed;
 use cluster::proto::{SessionRecord, TaskRecord};
+use cluster::state::Feature;
 use common::config::WhileWaiting;
 use common::util::clock::now_ms;
 
 use super::{Kind, SessionLock, StatefulRun};
-use crate::{Error, HeapId, SessionId, Sessions};
+use crate::{Error, HeapId, SessionClaim, SessionId, Sessions};
 
 /// How often a run checks a hold that may have expired, or ended by a reset.
 const HOLD_POLL_PERIOD: Duration = Duration::from_millis(250);
@@ -77,7 +78,37 @@ impl Sessions {
         }
     }
 
-    /// Refuses to move a session to `heap` if that would keep a waiting task's changes out of it.
+    /// Whether the state machine can protect waiting tasks, and is to do so.
+    pub(crate) fn guards_waiting_tasks(&self) -> bool {
+        let state = self.inner.cluster.state();
+        self.inner.while_waiting == WhileWaiting::Refuse
+            && state.all_members_support(Feature::WaitingTaskGuards)
+    }
+
+    /// Returns the `session_fence` of a program's first step. Its level rules out a downgrade, so until the cluster has
+    /// used that level, only a user's task in a workspace and a session that is known to have moved are checked.
+    #[boxed]
+    pub(crate) async fn first_step_fence(
+        &self,
+        claim: SessionClaim,
+        task: &str,
+    ) -> Result<u64, Error> {
+        if !self.guards_waiting_tasks() {
+            return Ok(0);
+        }
+        let state = self.inner.cluster.state();
+        let is_contested = |session: SessionRecord| {
+            let is_foreign_workspace =
+                !session.agent.is_empty() && !task.starts_with(&session.agent);
+            is_foreign_workspace || session.fence != claim.fence.0
+        };
+        let is_checked = state.applied_level() >= Feature::WaitingTaskGuards.level()
+            || state.session(&claim.id.0).await?.is_some_and(is_contested);
+        Ok(if is_checked { claim.fence.0 } else { 0 })
+    }
+
+    /// Refuses to move a session to `heap` if that would keep a waiting task's changes out of it. The command repeats
+    /// the check, because a task may take its first step meanwhile.
     #[boxed]
     pub(crate) async fn require_may_move(
         &self,
@@ -89,7 +120,18 @@ impl Sessions {
         {
             return Ok(());
         }
-        match self.waiting_tasks(&session.id).await?.0.into_iter().next() {
+        self.require_no_waiting_task(&session.id).await
+    }
+
+    /// Checks that no task waits in a session, according to this node's state.
+    ///
+    /// # Errors
+    /// [`Error::TaskWaiting`] or [`Error::TaskHeld`] names the first such task.
+    #[boxed]
+    pub async fn require_no_waiting_task(&self, session_id: &[u8]) -> Result<(), Error> {
+        let waiting = self.waiting_tasks(session_id).await?;
+        self.refuse_held(&waiting).await?;
+        match waiting.0.into_iter().next() {
             Some(task) => Err(Error::TaskWaiting { task: task.id }),
             None => Ok(()),
         }

@@ -164,6 +164,7 @@ impl Program<'_> {
             .then(|| self.hold_until_ms.unwrap_or(now_ms + HOLD_MS_MAX));
         Some(SessionHold {
             until_ms: self.hold_until_ms.unwrap_or(0),
+            ..SessionHold::default()
         })
     }
 

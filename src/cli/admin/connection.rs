@@ -10,13 +10,14 @@ use base::tls::is_certificate_error;
 use cluster::peers::{PeerChannel, may_have_taken_effect};
 use cluster::proto::admin_client::AdminClient;
 use cluster::proto::{AdminMember, NodeStatusReply, NodeStatusRequest, Target};
-use common::config::{CredentialSource, default_directory, is_own_directory, project_subdirectory};
+use common::config::{CredentialSource, default_directory, is_own_directory};
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use tonic::{Code, Request, Response, Status};
 use wire::diagnosis::is_confirmed;
 
+use super::default_socket::socket_in;
 use super::args::ConnectionArgs;
 use super::error::{AdminError, RetryDecision, failure_message, is_audit_refusal, retry_decision};
 use super::patience::{Patience, describe};
@@ -476,11 +477,7 @@ pub fn member<'a>(status: &'a NodeStatusReply, name: &str) -> Option<&'a AdminMe
 fn own_socket() -> Option<PathBuf> {
     let directory = default_directory();
     let own = is_own_directory(&directory);
-    let mut socket = directory.join("admin.sock");
-    if !socket.exists() {
-        let project = project_subdirectory(&std::env::current_dir().ok()?)?;
-        socket = directory.join(project).join("admin.sock");
-    }
+    let socket = socket_in(&directory, &std::env::current_dir().unwrap_or_default());
     let address = ENDPOINT
         .parse()
         .expect("the default endpoint is a valid address");

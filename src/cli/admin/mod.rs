@@ -4,6 +4,7 @@ mod args;
 mod backup;
 mod blobs;
 mod connection;
+mod default_socket;
 mod contents;
 mod drain;
 mod engine_migration;

@@ -173,6 +173,12 @@ async fn a_node_without_access_applies_a_guests_or_refuses_it() {
         holder.run("require('fs').readdirSync('/mnt')", "s").await,
         json!([])
     );
+    let read = format!("try {{ {READ_NAME} }} catch (error) {{ error.message }}");
+    let message = holder.run(&read, "s").await.to_string();
+    assert!(
+        message.contains("this run has no mount") && message.contains("through another client"),
+        "{message}"
+    );
     for (settings, name) in [
         ("allow-commands = true", "--allow-commands"),
         (SECRET, "[secrets]"),

@@ -203,13 +203,18 @@ impl Mounts {
         if let Some(mount) = self.mounts.iter().find(|mount| mount.name == name) {
             return Ok((mount, path));
         }
-        let here = self
-            .node
-            .as_ref()
-            .map_or("this program".to_owned(), |node| format!("node {node}"));
-        let there = request.used_on.as_ref();
-        let there = there.map(|node| format!(", which the session has used on node {node}"));
-        let there = there.unwrap_or_default();
+        // The run lacks the mount, and not necessarily the node, whose stdio clients each have their own.
+        let here = match &self.node {
+            Some(node) if request.used_on != self.node => format!("this run on node {node}"),
+            _ => "this run".to_owned(),
+        };
+        let there = match &request.used_on {
+            Some(node) if request.used_on == self.node => format!(
+                ", which the session has used on node {node} through another client or before a restart"
+            ),
+            Some(node) => format!(", which the session has used on node {node}"),
+            None => String::new(),
+        };
         let why =
             format!("{here} has no mount {name:?}{there}; add it with --mount {name}=DIRECTORY");
         Err(Failure::new("ENOENT", why))

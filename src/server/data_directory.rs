@@ -1,11 +1,15 @@
 //! Chooses a node's data directory.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use ::cluster::membership::Marker;
 use anyhow::Context as _;
+use base::erased::spawn_blocking;
 use common::config::{
-    Config, default_directory, is_own_directory, project_subdirectory, temporary_directory,
+    BucketConfig, Config, default_directory, is_own_directory, project_subdirectory, temporary_directory, with_project_directories,
 };
+use storage::{Bucket, Claim};
 use tokio::net::UnixListener;
 
 use super::directory_lock::{
@@ -57,7 +61,7 @@ impl DataDirectory {
     /// Locks the configured directory, or finds the process that owns it.
     ///
     /// If no directory is configured, a node with sessions uses this user's default directory, so that sessions survive
-    /// a restart. A stdio process uses its project's directory in there.
+    /// a restart. A stdio process uses its project's directory in there, unless another one already has its bucket.
     pub async fn find(config: &Config) -> anyhow::Result<DirectoryLookup> {
         if let Some(directory) = &config.cluster.directory {
             let is_new = prepare(directory)?;
@@ -66,8 +70,12 @@ impl DataDirectory {
         if config.sessions.off {
             return Ok(DirectoryLookup::Home(Self::Scratch(Scratch::create()?)));
         }
-        // A bucket holds one cluster, so the clients that name it must have one directory too.
-        let project = if config.http.is_off() && config.blobs.bucket.is_none() {
+        let project = if config.http.is_off() {
+            if let Some(bucket) = &config.blobs.bucket
+                && let Some(directory) = Box::pin(directory_of_bucket(bucket)).await?
+            {
+                return Ok(DirectoryLock::acquire(&directory, false).await?.into());
+            }
             let working_directory = std::env::current_dir().context(
                 "can't find the working directory, which selects the data directory: pass --directory-path",
             )?;
@@ -116,6 +124,30 @@ impl From<LockOutcome> for DirectoryLookup {
             LockOutcome::Others(holder) => Self::Holder(holder),
         }
     }
+}
+
+/// The default or project directory whose cluster has claimed the bucket. A bucket holds one cluster, so a client with
+/// another directory would be refused, or would take the bucket away from this one.
+async fn directory_of_bucket(config: &BucketConfig) -> anyhow::Result<Option<PathBuf>> {
+    let bucket = Bucket::connect(config.name.clone(), config.prefix.clone()).await;
+    let claim = Claim::new(Arc::new(bucket), config.claim_period);
+    // The node reports a bucket that it cannot read, and starts no new cluster on it.
+    let Ok(Some(claim)) = claim.read().await else {
+        return Ok(None);
+    };
+    let is_claimant = move |directory: &PathBuf| {
+        let marker = Marker::read(directory).ok().flatten();
+        let cluster_id = marker.and_then(|marker| marker.cluster_id());
+        cluster_id.is_some_and(|id| id.to_string() == claim.cluster_id)
+    };
+    let search = spawn_blocking(move || {
+        [default_directory(), temporary_directory()]
+            .into_iter()
+            .filter(|default| is_own_directory(default))
+            .flat_map(|default| with_project_directories(&default))
+            .find(is_claimant)
+    });
+    Ok(search.await?)
 }
 
 /// Locks the default data directory, or a project's directory in it. A user who cannot have a default directory gets a

@@ -7,6 +7,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::{Client, User};
+use crate::support::s3_server::{BUCKET, S3Server};
 use crate::support::{Node, run};
 
 const READ: &str = "globalThis.note ?? 'none'";
@@ -63,6 +64,31 @@ async fn projects_share_nothing_unless_they_are_told_to() {
     assert!(shop.instructions.contains(&remedy), "{}", shop.instructions);
     assert!(shop.log.text().contains(&remedy), "{}", shop.log.text());
     assert_eq!(user.client().await.run(READ, "main").await, "common");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn projects_share_a_directory_only_if_they_name_the_same_bucket() {
+    let user = User::new();
+    let s3 = S3Server::start(&user.0.path().join("objects")).await;
+    let client = async |project: &str, prefix: &str| {
+        let directory = user.0.path().join(project);
+        fs::create_dir_all(&directory).expect("a directory");
+        let mut command = user.with_default_directory();
+        command.current_dir(directory).envs(s3.environment());
+        command.args(["--s3-bucket", BUCKET, "--s3-prefix", prefix]);
+        Client::start(command).await
+    };
+    // A client in `/` uses the default directory itself, as all clients did up to 0.7.0.
+    let mut earlier = client("/", "common").await;
+    earlier.run("globalThis.note = 'common'", "main").await;
+    assert_eq!(client("blog", "common").await.run(READ, "main").await, "common");
+
+    let mut shop = user.client_in("shop").await;
+    shop.run("globalThis.note = 'of the shop'", "main").await;
+    shop.disconnect().await;
+    let mut shop = client("shop", "shop").await;
+    assert_eq!(shop.run(READ, "main").await, "of the shop");
+    assert_eq!(client("web", "shop").await.run(READ, "main").await, "of the shop");
 }
 
 #[tokio::test(flavor = "multi_thread")]

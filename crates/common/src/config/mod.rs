@@ -58,7 +58,7 @@ pub use cluster::ClusterConfig;
 pub use cluster::backup::BackupConfig;
 pub use cluster::blobs::{BlobCopies, BlobsConfig, BlobsTable, BucketConfig, S3Durability};
 pub use cluster::data_directory::{
-    default_directory, is_own_directory, other_data_notice, project_subdirectory,
+    default_directory, is_own_directory, other_data_notice, project_subdirectory, with_project_directories,
     temporary_directory,
 };
 pub use cluster::error::ClusterError;

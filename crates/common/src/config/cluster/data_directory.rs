@@ -49,6 +49,13 @@ pub fn project_subdirectory(working_directory: &Path) -> Option<PathBuf> {
     Some(Path::new(PROJECTS).join(format!("{name}.{hash}").trim_start_matches(['.', '-'])))
 }
 
+/// A default directory, followed by the directories of its projects. Blocks on disk I/O.
+pub fn with_project_directories(default: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let projects = std::fs::read_dir(default.join(PROJECTS)).into_iter();
+    let projects = projects.flatten().flatten().map(|entry| entry.path());
+    std::iter::once(default.to_owned()).chain(projects)
+}
+
 /// If `directory` is a project's, and the default directory around it has data of its own, says how to reach that data.
 pub fn other_data_notice(directory: &Path) -> Option<String> {
     let projects = directory.parent().filter(|path| path.ends_with(PROJECTS))?;

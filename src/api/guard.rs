@@ -2,6 +2,9 @@
 //!
 //! A page that has pointed its own domain at this server (DNS rebinding) passes this check. It has no credentials,
 //! so `locality` refuses it.
+//!
+//! A foreign origin gets 403 and not 401. MCP requires that status, and a key would not help: a browser sends none
+//! until a preflight request has allowed the origin.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
@@ -20,7 +23,6 @@ use super::{Problem, openapi};
 #[derive(Clone, Debug)]
 pub struct Guard {
     origins: Arc<[String]>,
-    any_origin: bool,
     serves_tls: bool,
 }
 
@@ -38,22 +40,24 @@ impl Guard {
         };
         Self {
             origins: lower(&config.allowed_origins),
-            any_origin: config.allowed_origins.iter().any(|origin| origin == "*"),
             serves_tls: config.tls.is_some(),
         }
     }
 
     fn origin_is_allowed(&self, origin: &str, host: &Authority) -> bool {
-        if self.any_origin {
-            return true;
-        }
         let origin = origin.to_ascii_lowercase();
         // A plain port may be behind a TLS proxy, but a page without TLS is never the origin of a TLS port.
         let own = origin
             .split_once("://")
             .filter(|(scheme, _)| !self.serves_tls || *scheme == "https")
             .is_some_and(|(_, authority)| authority == host.as_str().to_ascii_lowercase());
-        own || self.origins.contains(&origin)
+        own || self.lists(&origin)
+    }
+
+    /// Whether `--allowed-origins` covers an origin.
+    pub(super) fn lists(&self, origin: &str) -> bool {
+        let mut origins = self.origins.iter();
+        origins.any(|known| known == "*" || known.eq_ignore_ascii_case(origin))
     }
 
     fn check(&self, request: &Request) -> Result<Option<HeaderValue>, Problem> {
@@ -73,8 +77,10 @@ impl Guard {
         if !allowed {
             let detail =
                 format!("requests from the origin {origin:?} are not allowed by this server");
+            let hint = "an operator can add the origin with --allowed-origins, which a key does not replace; \
+                        a page on another machine also needs a key from `mcp-v8 key create NAME`";
             return Err(Problem::new(ErrorCode::OriginNotAllowed, detail)
-                .hint("an operator can add the origin with --allowed-origins")
+                .hint(hint)
                 .with_field(Some("origin".into())));
         }
         Ok(Some(origin.clone()))

@@ -8,13 +8,13 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 use axum::extract::{ConnectInfo, Request};
-use axum::http::HeaderMap;
 use axum::http::uri::Authority;
+use axum::http::{HeaderMap, Uri, header};
 use cluster::peers::is_forwarded;
 use common::config::Config;
 
 use super::container;
-use super::guard::authority;
+use super::guard::{Guard, authority};
 
 /// Marks a request that another node has admitted and passed on. Its peer and host mean nothing on this node.
 #[derive(Clone, Copy)]
@@ -65,8 +65,7 @@ pub struct Locality {
     hosts: Arc<[String]>,
     is_bound_to_loopback: bool,
     peers: Peers,
-    /// Whether some pages may call the node. An embedding does not say which page it is from.
-    admits_pages: bool,
+    origins: Guard,
 }
 
 impl Locality {
@@ -86,7 +85,7 @@ impl Locality {
                 .collect(),
             is_bound_to_loopback: config.http.bind_host.to_canonical().is_loopback(),
             peers,
-            admits_pages: !config.http.allowed_origins.is_empty(),
+            origins: Guard::new(&config.http),
         }
     }
 
@@ -107,7 +106,7 @@ impl Locality {
         if !matches!(self.peers, Peers::Any) && is_forwarded(request.headers()) {
             return Err(Stranger::Forwarded);
         }
-        if !self.admits_pages && is_embedded_by_page(request.headers()) {
+        if is_embedded_by_page(request.headers()) && !self.lists_page(request.headers()) {
             return Err(Stranger::Page);
         }
         // An engine relays some other machines from the gateway. They address the host, and not the container.
@@ -129,6 +128,7 @@ impl Locality {
         let host = authority(request).ok_or_else(|| Stranger::Host(String::new()))?;
         let name = host.host().trim_matches(['[', ']']);
         let is_known = self.lists(&host, name)
+            || self.wildcard_covers(request.headers())
             || match name.parse::<IpAddr>().map(|address| address.to_canonical()) {
                 Ok(address) if address.is_loopback() => true,
                 Ok(address) => !self.is_bound_to_loopback && is_allowed(address),
@@ -142,10 +142,28 @@ impl Locality {
 
     fn lists(&self, host: &Authority, name: &str) -> bool {
         self.hosts.iter().any(|known| {
-            known == "*"
-                || known.trim_matches(['[', ']']).eq_ignore_ascii_case(name)
+            known.trim_matches(['[', ']']).eq_ignore_ascii_case(name)
                 || known.eq_ignore_ascii_case(host.as_str())
         })
+    }
+
+    /// `*` also matches the name of a page that points its domain here. Every write of a page has an `Origin`.
+    fn wildcard_covers(&self, headers: &HeaderMap) -> bool {
+        self.hosts.iter().any(|known| known == "*")
+            && (matches!(self.peers, Peers::Any)
+                || !headers.contains_key(header::ORIGIN)
+                || self.lists_page(headers))
+    }
+
+    /// Whether the request is from a page of an allowed origin. An embedding names its page only in `Referer`.
+    fn lists_page(&self, headers: &HeaderMap) -> bool {
+        let page = headers.get(header::ORIGIN);
+        let page = page.or_else(|| headers.get(header::REFERER));
+        let origin = page.and_then(|page| {
+            let url = Uri::try_from(page.as_bytes()).ok()?;
+            Some(format!("{}://{}", url.scheme_str()?, url.authority()?))
+        });
+        self.origins.lists(origin.as_deref().unwrap_or("null"))
     }
 }
 
@@ -164,6 +182,7 @@ fn is_own(address: IpAddr) -> bool {
 #[cfg(test)]
 mod tests {
     use axum::body::Body;
+    use common::config::HttpConfig;
 
     use super::*;
 
@@ -175,7 +194,7 @@ mod tests {
             hosts: ["api.example".to_owned(), "other.example:81".to_owned()].into(),
             is_bound_to_loopback: false,
             peers,
-            admits_pages: false,
+            origins: Guard::new(&HttpConfig::default()),
         }
     }
 

@@ -7,7 +7,8 @@ use ::cluster::membership::Marker;
 use anyhow::Context as _;
 use base::erased::spawn_blocking;
 use common::config::{
-    BucketConfig, Config, default_directory, is_own_directory, project_subdirectory, temporary_directory, with_project_directories,
+    BucketConfig, Config, default_directory, is_own_directory, project_subdirectory,
+    temporary_directory, with_project_directories,
 };
 use storage::{Bucket, Claim};
 use tokio::net::UnixListener;

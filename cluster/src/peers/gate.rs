@@ -93,7 +93,7 @@ impl Gate {
             }
         } else if is_forwarded(headers) {
             // A port without a secret relies on who can connect, and a proxy connects for anyone.
-            return Err(Refusal::NoToken);
+            return Err(Refusal::Forwarded);
         }
         let rule = rule(path);
         if rule == Rule::Open {

@@ -13,6 +13,12 @@ pub enum Refusal {
     /// There is a cluster secret, and the request carries no token.
     #[error("the request has no token, but this node requires the cluster secret")]
     NoToken,
+    /// There is no cluster secret, and the request has forwarding headers.
+    #[error(
+        "the request comes through a proxy, and this port has no secret with which to authenticate it: start the \
+         nodes with --cluster-secret and send its token, or connect directly"
+    )]
+    Forwarded,
     /// The token was derived from a different secret.
     #[error("the request's token is wrong: it was derived from another cluster secret")]
     WrongToken,
@@ -102,7 +108,7 @@ impl Refusal {
     /// The kind of this refusal.
     pub fn kind(&self) -> RefusalKind {
         match self {
-            Self::NoToken | Self::WrongToken => RefusalKind::Unauthenticated,
+            Self::NoToken | Self::Forwarded | Self::WrongToken => RefusalKind::Unauthenticated,
             Self::NoHeader { .. } => RefusalKind::Malformed,
             Self::WrongCluster { .. } => RefusalKind::WrongCluster,
             Self::WrongNode { .. } => RefusalKind::WrongNode,

@@ -10,7 +10,8 @@ use common::config::project_subdirectory;
 pub(super) fn socket_in(directory: &Path, working_directory: &Path) -> PathBuf {
     let socket = directory.join("admin.sock");
     let is_live = socket.exists()
-        && !UnixStream::connect(&socket).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused);
+        && !UnixStream::connect(&socket)
+            .is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused);
     project_subdirectory(working_directory)
         .map(|project| directory.join(project).join("admin.sock"))
         .filter(|of_project| !is_live && of_project.exists())

@@ -84,6 +84,48 @@ async fn pages_and_proxies_need_a_key_on_every_route() {
     forwarded.metadata_mut().insert("x-forwarded-for", client);
     let refusal = operator.list_keys(forwarded).await.expect_err("a refusal");
     assert_eq!(refusal.code(), tonic::Code::Unauthenticated);
+    assert!(refusal.message().contains("proxy"), "{refusal}");
+}
+
+#[tokio::test]
+async fn wider_allowlists_admit_no_unlisted_page() {
+    let flags = ["--allowed-hosts=*", "--allowed-origins=https://app.example"];
+    let server = start(&flags).await;
+    let exec = || {
+        let request = server.anonymous().request("POST /api/exec");
+        request.header("host", PAGE).json(&json!({"code": "1"}))
+    };
+    assert_eq!(status(exec()).await, 200);
+    assert_eq!(
+        status(exec().header("origin", "https://app.example")).await,
+        200
+    );
+    assert_needs_key(
+        exec().header("origin", format!("http://{PAGE}")),
+        "rebinding",
+    )
+    .await;
+
+    let embedded = || {
+        let request = server.anonymous().request("GET /api/me");
+        request
+            .header("sec-fetch-site", "cross-site")
+            .header("sec-fetch-dest", "script")
+    };
+    assert_needs_key(embedded(), "no referrer").await;
+    for (name, page, expected) in [
+        ("referer", "https://app.example/reports?id=1", 200),
+        ("origin", "https://app.example", 200),
+        ("referer", "https://app.example.page.example/", 401),
+        ("referer", "https://page.example/https://app.example", 401),
+        ("origin", "https://page.example", 403),
+    ] {
+        assert_eq!(
+            status(embedded().header(name, page)).await,
+            expected,
+            "{name}: {page}"
+        );
+    }
 }
 
 #[tokio::test]

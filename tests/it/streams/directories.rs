@@ -81,14 +81,20 @@ async fn projects_share_a_directory_only_if_they_name_the_same_bucket() {
     // A client in `/` uses the default directory itself, as all clients did up to 0.7.0.
     let mut earlier = client("/", "common").await;
     earlier.run("globalThis.note = 'common'", "main").await;
-    assert_eq!(client("blog", "common").await.run(READ, "main").await, "common");
+    assert_eq!(
+        client("blog", "common").await.run(READ, "main").await,
+        "common"
+    );
 
     let mut shop = user.client_in("shop").await;
     shop.run("globalThis.note = 'of the shop'", "main").await;
     shop.disconnect().await;
     let mut shop = client("shop", "shop").await;
     assert_eq!(shop.run(READ, "main").await, "of the shop");
-    assert_eq!(client("web", "shop").await.run(READ, "main").await, "of the shop");
+    assert_eq!(
+        client("web", "shop").await.run(READ, "main").await,
+        "of the shop"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -58,8 +58,8 @@ pub use cluster::ClusterConfig;
 pub use cluster::backup::BackupConfig;
 pub use cluster::blobs::{BlobCopies, BlobsConfig, BlobsTable, BucketConfig, S3Durability};
 pub use cluster::data_directory::{
-    default_directory, is_own_directory, other_data_notice, project_subdirectory, with_project_directories,
-    temporary_directory,
+    default_directory, is_own_directory, other_data_notice, project_subdirectory,
+    temporary_directory, with_project_directories,
 };
 pub use cluster::error::ClusterError;
 pub use commands::{CommandLimits, CommandsConfig, CommandsError};

@@ -64,7 +64,7 @@ settings! {
     /// Serve requests without a key under these host names in addition to loopback names, comma-separated; * allows all
     ///
     /// The check prevents DNS rebinding, in which a web page points its own domain name at this server. A request with
-    /// a valid key or token may use any name.
+    /// a valid key or token may use any name. With *, such a page can read, and with --allow-anonymous also run code.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Listening")]
     allowed_hosts: Vec<String>,
     /// Accept browser requests from these origins, such as `https://app.example.com`, comma-separated; * allows all

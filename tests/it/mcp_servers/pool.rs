@@ -111,7 +111,10 @@ async fn a_server_is_unusable_while_a_restriction_misspells_its_tool() {
     let table = setup.table("s", &[]);
     for keys in [
         "[tools]\napprove = ['s.delte_*']",
+        "[tools]\napprove = ['s.delete.*']",
         "exclude-tools = ['deleteItem']",
+        "exclude-tools = ['s.delete_item']",
+        "exclude-tools = ['mcp__s__delete_*']",
     ] {
         let client = setup.client(&format!("{table}{keys}"));
         assert_mentions(

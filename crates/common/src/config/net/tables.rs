@@ -276,12 +276,11 @@ pub(in crate::config) fn secrets(
     secrets.collect()
 }
 
-/// Whether a path has the wildcards or parameters of globs, routers or regular expressions.
+/// Whether a path has the wildcards or parameters of globs, routers or regular expressions, or is a list of paths.
 fn is_pattern(path: &str) -> bool {
     path.contains(['*', '{', '<', '[', '|', '\\'])
-        || path.contains("/:")
-        || path.contains(".+")
-        || path.ends_with('$')
+        || ["/:", "/(", ".+", "/..", ",/", ", /"].iter().any(|part| path.contains(part))
+        || path.ends_with(['$', ' '])
 }
 
 /// The first key that a table sets.

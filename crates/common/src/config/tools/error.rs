@@ -23,7 +23,8 @@ pub enum ToolsError {
     },
     /// A pattern is malformed.
     #[error(
-        "`{key}` in [tools] has the invalid pattern {pattern:?}: use SERVER.TOOL, such as \"github.delete_*\""
+        "`{key}` in [tools] has the invalid pattern {pattern:?}: use SERVER.TOOL, such as \"github.delete_*\", in which \
+         `*` is the only wildcard"
     )]
     Pattern {
         /// The key in `[tools]`.

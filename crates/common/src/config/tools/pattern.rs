@@ -54,6 +54,12 @@ impl fmt::Display for ToolPattern {
     }
 }
 
+/// Whether the text is a name, with or without `*`. The syntax of shells and regular expressions would match nothing.
+pub(super) fn is_glob(text: &str) -> bool {
+    let foreign = ['?', '[', '{', '(', '|', '^', '$', '+', '\\', ','];
+    text.trim() == text && !text.contains(foreign)
+}
+
 /// Replaces hyphens with underscores.
 pub(super) fn normalize(name: &str) -> String {
     name.replace('-', "_")

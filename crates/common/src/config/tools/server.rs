@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::error::ServerProblem;
 use super::oauth::OAuthSettings;
 use super::pattern::{ToolPattern, glob_matches, glob_matches_exactly};
-use super::spelling::resembles;
+use super::spelling::resembles_tool;
 use super::variables::Template;
 use crate::caller::{Owner, Role};
 
@@ -169,7 +169,7 @@ impl ServerConfig {
             if !tools.iter().any(|tool| glob_matches(glob, tool))
                 && let Some(tool) = tools
                     .iter()
-                    .find(|tool| is_free(tool) && resembles(glob, tool))
+                    .find(|tool| is_free(tool) && resembles_tool(glob, &self.name, tool))
             {
                 return Err(ServerProblem::MisspelledTool {
                     key,

@@ -15,6 +15,7 @@ use serde_json::Value;
 
 use super::error::ServerProblem;
 use super::oauth::{OAuthSettings, OAuthTable};
+use super::pattern::is_glob;
 use super::server::{HttpServer, ServerConfig, ServerSharing, ServerTransport, StdioServer};
 use super::variables::{PRIVATE_DIRECTORY, Template, Variables};
 use super::working_directory::needs_workspace;
@@ -174,6 +175,9 @@ impl ServerTable {
             (false, None | Some(Per::Owner)) => ServerSharing::PerOwner,
             (false, Some(Per::Session)) => ServerSharing::PerSession,
         };
+        if !self.exclude_tools.iter().all(|glob| is_glob(glob)) {
+            return Err(invalid("exclude-tools", "expected one name in each entry, with `*` as the only wildcard"));
+        }
         let owners = self.owners.as_ref().map(|names| {
             let owners = names.iter().map(|name| name.parse::<Owner>());
             owners.collect::<Result<Vec<_>, _>>()

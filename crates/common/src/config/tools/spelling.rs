@@ -58,6 +58,17 @@ pub fn resembles(written: &str, name: &str) -> bool {
             .any(|index| glob_matches_exactly(&written, &without(&name, index)))
 }
 
+/// Like [`resembles`], but `written` may also have the `.*` of a regular expression, or the server's name in front, as
+/// in other clients' `mcp__github__delete_item`.
+pub(super) fn resembles_tool(written: &str, server: &str, tool: &str) -> bool {
+    let glob = snake_case(written).replace(".*", "*");
+    let prefixed = glob.strip_prefix("mcp__").unwrap_or(&glob);
+    let unprefixed = prefixed.strip_prefix(snake_case(server).as_str()).and_then(|rest| {
+        ["__", "_", ".", "/", ":"].into_iter().find_map(|separator| rest.strip_prefix(separator))
+    });
+    resembles(written, tool) || resembles(&glob, tool) || unprefixed.is_some_and(|glob| resembles(glob, tool))
+}
+
 /// Omits the first letter, because `lock` is not `block`.
 fn letter_positions(text: &str) -> impl Iterator<Item = usize> {
     let bytes = text.bytes().enumerate().skip(1);

@@ -126,6 +126,23 @@ fn finds_credentials_by_name_and_position() {
             "j",
         ),
         (
+            r#"{"command": "a", "args": ["--header=Authorization: Bearer b", "--env=API_TOKEN=t", "--header", "X-Team:${HOME}"]}"#,
+            "b t /home/ada",
+        ),
+        (
+            r#"{"command": "a", "args": ["Server=db;User Id=app;Password=a b;", "host=db password='c'", "u:d@tcp(db:3306)/x",
+                "mongodb://u:e@one:1,two:2/x?authSource=admin", "https://a-token-of-twenty-bytes@git.test/x"]}"#,
+            "a b c d e a-token-of-twenty-bytes",
+        ),
+        (
+            r#"{"command": "a", "env": {"AUTH_HEADER": "Bearer h", "CONFIG": "{\"a\": {\"token\": \"j\"}}", "SECRETKEY": "s"}}"#,
+            "h j s",
+        ),
+        (
+            r#"{"command": "a", "args": ["npm:server@1", "https://ada@git.test/x", "https://auth.a.test:8443/x=y", "--key=/"]}"#,
+            "",
+        ),
+        (
             r#"{"url": "http://a.test/?api_key=q&v=1", "headers": {"A": "${HOME}", "B": "plain"}}"#,
             "q /home/ada",
         ),
@@ -284,6 +301,7 @@ fn errors_name_the_remedy_and_no_value() {
         ("safe = 'all'", "\"hints\""),
         ("safe = true", "\"hints\""),
         ("approve = ['a.']", "SERVER.TOOL"),
+        ("approve = ['a.{get,set}_item']", "only wildcard"),
         ("approvers = []", "is empty"),
         ("approvers = ['role:root']", "role:admin"),
         ("webhook = 'a.test'", "https://"),

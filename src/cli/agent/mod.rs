@@ -259,6 +259,18 @@ impl AgentClient {
         {
             changes::write_omitted(&report.files_omitted, &mut terminal::stderr())?;
         }
+        // An apply writes the changes since the last one, which can include the removal of a file that this patch lacks.
+        if !since_apply
+            && let Ok(pending) = self.send(Method::GET, &path(id, "/diff?since=apply")).await
+            && !pending.body.is_empty()
+            && pending.body != patch
+        {
+            writeln!(
+                terminal::stderr(),
+                "An apply would write other changes than these. To see them: mcp-v8 agent diff --since-apply {id}"
+            )?;
+            return Ok(true);
+        }
         Ok(!patch.is_empty())
     }
 

@@ -68,13 +68,18 @@ impl Fixture {
     }
 
     async fn cli(&self, agent: &str, arguments: &[&str]) -> String {
+        self.cli_streams(agent, arguments).await.0
+    }
+
+    /// Returns the standard output and the standard error.
+    async fn cli_streams(&self, agent: &str, arguments: &[&str]) -> (String, String) {
         let mut command = program();
         command
             .args(["agent", "--url", &self.api.0])
             .args(arguments);
         let output = run(command.arg(agent.trim_start_matches("/api/agents/"))).await;
         assert_eq!(output.code, Some(0), "{output:?}");
-        output.out
+        (output.out, output.err)
     }
 
     fn read(&self, path: &str) -> Option<String> {
@@ -98,6 +103,8 @@ async fn later_applies_and_undos_merge_with_a_persons_edits() {
         "git mv dist/k dist/l; mkdir -p dist/.pytest_cache/v; touch debug dist/new dist/.pytest_cache/{a,v/b}; sed -i s/1/one/ a",
     )
     .await;
+    let (_, note) = shop.cli_streams(&agent, &["diff"]).await;
+    assert!(!note.contains("--since-apply"), "{note}");
     assert_eq!(
         shop.cli(&agent, &["apply"]).await,
         "Changed 4 files in shop\n  a\n  debug\n  dist/k\n  dist/l\n\
@@ -107,6 +114,8 @@ async fn later_applies_and_undos_merge_with_a_persons_edits() {
     shop.write("a", "ONE\n2\n3\n4\n5\n");
     shop.work(&agent, "rm debug; sed -i s/3/three/ a").await;
     shop.work(&agent, "true").await;
+    let (diff, note) = shop.cli_streams(&agent, &["diff"]).await;
+    assert!(!diff.contains("debug") && note.contains("--since-apply"), "{diff}{note}");
     let diff = shop.cli(&agent, &["diff", "--since-apply"]).await;
     assert!(diff.contains("+three") && !diff.contains("+one"), "{diff}");
     assert_eq!(shop.apply(&agent).await, json!(["a", "debug"]));

@@ -97,27 +97,47 @@ export function form(action, fields, buttons) {
 }
 
 /**
- * Opens a modal dialog that closes once its action has succeeded. The action passes `signal` to each of its requests,
- * so that closing the dialog ends their retries. Its `idempotencyKey` is the same for each press of the button.
+ * Lets a person withdraw an action whose requests are waiting to be sent again. The action passes its signal to each
+ * request. `withdraw` ends the actions that have started, but not later ones.
+ * @param {string} subject Names the action at the start of a sentence.
+ */
+export function withdrawable(subject) {
+  let lifetime = new AbortController();
+  return {
+    /** @param {(signal: AbortSignal) => unknown} action */
+    async run(action) {
+      const { signal } = lifetime;
+      try {
+        await action(signal);
+      } catch (error) {
+        if (!signal.aborted) throw error;
+        showUntilDismissed(notice("warn", `${subject} will not be sent again, but the server may already have received it. Check before you repeat it.`));
+      }
+    },
+    withdraw() {
+      lifetime.abort();
+      lifetime = new AbortController();
+    },
+  };
+}
+
+/**
+ * Opens a modal dialog that closes once its action has succeeded. Closing it earlier withdraws the action, whose
+ * `idempotencyKey` is the same for each press of the button.
  * @param {{ title: string, content: Child, confirm: string, kind?: string, action: (signal: AbortSignal, idempotencyKey: string) => unknown }} options
  */
 export function openDialog({ title, content, confirm, kind, action }) {
   const titleId = uniqueId();
   const dialog = h("dialog", { "aria-labelledby": titleId }, h("h2", { id: titleId }, title));
-  const lifetime = new AbortController();
+  const sending = withdrawable(`“${confirm}”`);
   const idempotencyKey = randomId();
   const submit = async () => {
-    try {
-      await action(lifetime.signal, idempotencyKey);
-    } catch (error) {
-      if (!lifetime.signal.aborted) throw error;
-      showUntilDismissed(notice("warn", `“${confirm}” will not be sent again, but the server may already have received it. Check before you repeat it.`));
-    }
+    await sending.run((signal) => action(signal, idempotencyKey));
     dialog.close();
   };
   dialog.append(form(submit, content, [button("Cancel", () => dialog.close()), submitButton(confirm, kind)]));
   dialog.addEventListener("close", () => {
-    lifetime.abort();
+    sending.withdraw();
     dialog.remove();
   });
   document.body.append(dialog);

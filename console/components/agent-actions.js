@@ -1,7 +1,7 @@
 // The buttons and dialogs that change an agent or its project.
 
 import { address, path } from "../lib/address.js";
-import { coalesced, exchange, post, request } from "../lib/api.js";
+import { coalesced, exchange, post, REFUSAL_CODES, request, retry, send } from "../lib/api.js";
 import { parseDiff } from "../lib/diff.js";
 import { fill, h } from "../lib/dom.js";
 import { capitalize, plural } from "../lib/format.js";
@@ -99,9 +99,12 @@ export function projectActions({ agent_id, project }, signal, onPending) {
       ],
       confirm: "Apply",
       async action(dialogSignal) {
-        // Another person can give the agent more work, or undo an apply, while the dialog is open.
-        if (preview.show(await readPending(dialogSignal))) throw new Error("Nothing was applied, because the changes differ from those that you saw. Review them, and apply again.");
-        const { files_changed, files_omitted, files_omitted_count: count } = await post(`${base}/apply`, undefined, { signal: dialogSignal });
+        // Another person can give the agent more work, or undo an apply, while the dialog is open or waits for a leader.
+        const attempt = async () => {
+          if (preview.show(await readPending(dialogSignal))) throw new Error("Nothing was applied, because the changes differ from those that you saw. Review them, and apply again.");
+          return (await send(`${base}/apply`, { method: "POST", signal: dialogSignal })).json();
+        };
+        const { files_changed, files_omitted, files_omitted_count: count } = await retry(attempt, dialogSignal, REFUSAL_CODES);
         report(`Applied ${plural(files_changed.length, "file")} to ${project}.`, count ? [`Left out ${plural(count, "ignored file")}: ${nameList(files_omitted, count)}`] : []);
       },
     });

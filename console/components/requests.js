@@ -6,7 +6,7 @@ import { fill, h, liveList } from "../lib/dom.js";
 import { shortId } from "../lib/format.js";
 import { questionsOf } from "../lib/inbox.js";
 import { parseJson } from "../lib/json.js";
-import { button, form, openDialog, submitButton, toast } from "./actions.js";
+import { button, form, openDialog, submitButton, toast, withdrawable } from "./actions.js";
 import { field, metaItems, showErrorIn, timeAgo } from "./basics.js";
 import { choicesOf, schemaControl } from "./schema-form.js";
 import { isRecord, preview, showInvisible, valueTree } from "./value.js";
@@ -74,15 +74,17 @@ function askedAgo(taskId, ask) {
 
 /**
  * The choices for a call that may or may not have taken effect.
- * @param {{ again: () => Promise<void>, fail: () => Promise<void>, supply: (response: Json, signal: AbortSignal) => Promise<void> }} resolve
+ * @param {{ again: (signal: AbortSignal) => Promise<void>, fail: (signal: AbortSignal) => Promise<void>, supply: (response: Json, signal: AbortSignal) => Promise<void> }} resolve
  */
 function outcomeForm({ again, fail, supply }) {
+  const sending = withdrawable("Your choice");
   const enterResponse = () => {
+    sending.withdraw();
     const control = schemaControl(RESPONSE_SCHEMA, "The response that the program receives", true);
     openDialog({ title: "Enter the response", content: control.element, confirm: "Continue the task", action: (signal) => supply(control.read(), signal) });
   };
   return form(
-    (choice) => (choice === "again" ? again() : fail()),
+    (choice) => sending.run(choice === "again" ? again : fail),
     h("p", "", "The response was lost, so this call may or may not have taken effect. Check the other system before you choose."),
     [submitButton("Send again", "", "again"), submitButton("Treat as failed", "", "failed"), button("Enter the response…", enterResponse)],
   );
@@ -128,13 +130,16 @@ export function argumentSummary(approval) {
 export function approvalCard(approval) {
   /**
    * @param {{ approve: boolean, reason?: string, outcome?: Json }} decision
-   * @param {AbortSignal} [signal]
+   * @param {AbortSignal} signal
    */
   async function decide(decision, signal) {
     await post(path`/api/tasks/${approval.task_id}/approvals/${approval.approval_id}`, decision, { signal });
     toast(approval.kind === "outcome" ? "Resolved" : decision.approve ? "Approved" : "Denied");
   }
+  const approving = withdrawable("The approval");
   const deny = () => {
+    // During an outage, an approval that is still being retried could otherwise overtake the denial.
+    approving.withdraw();
     const reason = h("input", { type: "text" });
     const content = field("Reason (optional)", reason, "The program receives the reason in a NotAllowedError.");
     const action = (/** @type {AbortSignal} */ signal) => decide({ approve: false, reason: reason.value || undefined }, signal);
@@ -143,11 +148,11 @@ export function approvalCard(approval) {
   const controls =
     approval.kind === "outcome"
       ? outcomeForm({
-          again: () => decide({ approve: true }),
-          fail: () => decide({ approve: false }),
+          again: (signal) => decide({ approve: true }, signal),
+          fail: (signal) => decide({ approve: false }, signal),
           supply: (outcome, signal) => decide({ approve: false, outcome }, signal),
         })
-      : form(() => decide({ approve: true }), null, [submitButton("Approve"), button("Deny…", deny)]);
+      : form(() => approving.run((signal) => decide({ approve: true }, signal)), null, [submitButton("Approve"), button("Deny…", deny)]);
   return requestCard(
     approval.kind === "outcome" ? "Call in doubt" : "Approval",
     h("span", "mono", callTitle(approval)),
@@ -175,7 +180,7 @@ export function questionCard({ task_id, name, belongs_to, ask }, me) {
   const context = [taskLink(task_id, name), askedAgo(task_id, ask), ask.until && ["expires ", timeAgo(ask.until)]];
   const readOnly = me.role === "viewer" && h("p", "muted", "Your role cannot answer.");
   if (ask.name === OUTCOME_SIGNAL && ask.schema?.anyOf?.[0]?.enum?.[0] === "again") {
-    const controls = outcomeForm({ again: () => answer("again"), fail: () => answer("failed"), supply: answer });
+    const controls = outcomeForm({ again: (signal) => answer("again", signal), fail: (signal) => answer("failed", signal), supply: answer });
     return requestCard("Call in doubt", ask.question?.replace(/ Answer "again" to send it again.*$/s, ""), context, readOnly || controls);
   }
   const title = ask.question ?? ["Waiting for the signal ", h("code", "", ask.name)];

@@ -11,7 +11,7 @@ const READ_TIMEOUT_MS = 30_000;
 /** Error codes that mean that another node, or this one a little later, can serve the request. */
 const TRANSIENT_CODES = ["no_response", "draining", "lagging", "no_leader", "node_unreachable", "not_member"];
 /** The transient errors after which a write has certainly had no effect. */
-const REFUSAL_CODES = ["draining", "no_leader", "not_member"];
+export const REFUSAL_CODES = ["draining", "no_leader", "not_member"];
 
 /**
  * Emits `change` when `outageReason()` changes, `unauthorized` when the server rejects the credential, and `write`

@@ -19,10 +19,10 @@ export function filePath(session, file, route = "files") {
  * @param {SessionRef} session
  * @param {string} file
  * @param {Blob} contents
- * @param {string} [sessionId] Makes the upload fail if the session was deleted.
+ * @param {{ sessionId?: string, signal?: AbortSignal }} options `sessionId` makes the upload fail if the session was deleted.
  */
-export function upload({ name, owner }, file, contents, sessionId) {
-  return withSessionId(sessionId, (id) => request(filePath(name, file), { method: "PUT", query: { owner, session_id: id }, body: contents, idempotencyKey: randomId() }));
+export function upload({ name, owner }, file, contents, { sessionId, signal }) {
+  return withSessionId(sessionId, (id) => request(filePath(name, file), { method: "PUT", query: { owner, session_id: id }, body: contents, idempotencyKey: randomId(), signal }));
 }
 
 /**

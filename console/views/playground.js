@@ -1,6 +1,6 @@
 // The playground: edit code, run it, and watch its output.
 
-import { button, copyText, fileDrop, reportError, toast } from "../components/actions.js";
+import { button, copyText, fileDrop, reportError, toast, withdrawable } from "../components/actions.js";
 import { badge, errorNotice, metaItems, notice, pageHeader, showErrorIn } from "../components/basics.js";
 import { editor } from "../components/code.js";
 import { execute, languagePicker, runButtonFor, saveDraft } from "../components/execution.js";
@@ -61,6 +61,7 @@ export function playgroundView({ root, query, signal, me }) {
 
   /** Files that are sent with each run, until there is a session to hold them. @type {Map<string, { blob: Blob, base64: string }>} */
   const attachments = new Map();
+  const moving = withdrawable("The upload");
   const attachmentList = h("div", "actions attachments");
   const status = h("div", { class: "meta grow", role: "status" });
   const output = h("div", "stack pane-body");
@@ -79,8 +80,8 @@ export function playgroundView({ root, query, signal, me }) {
   }
 
   async function run() {
-    await moveAttachments();
-    const body = requestBody();
+    const body = await prepareRequest();
+    if (!body) return;
     const log = liveLog();
     const ending = h("div", "stack");
     fill(output, log.element, ending);
@@ -111,41 +112,62 @@ export function playgroundView({ root, query, signal, me }) {
   }
 
   async function runAsTask() {
-    await moveAttachments();
-    if (attachments.size) {
+    const body = await prepareRequest();
+    if (!body) return;
+    if (body.files) {
       fill(output, errorNotice(new Error("A task cannot carry attached files. Enter the name of a session that should receive them.")));
       return;
     }
-    const task = await post("/api/tasks", requestBody(), { query: { owner }, idempotencyKey: randomId(), signal });
+    const task = await post("/api/tasks", body, { query: { owner }, idempotencyKey: randomId(), signal });
     location.hash = address("tasks", task.task_id);
   }
 
   function showAttachments() {
-    const remove = (/** @type {string} */ name) => () => attachments.delete(name) && showAttachments();
+    const remove = (/** @type {string} */ name) => () => {
+      moving.withdraw();
+      attachments.delete(name);
+      showAttachments();
+    };
     fill(attachmentList, [...attachments.keys()].map((name) => button(name, remove(name), { icon: "close", kind: "small", title: "Remove this file" })));
   }
 
   /**
    * @param {string} name
    * @param {[string, Blob][]} files
+   * @param {AbortSignal} [uploadSignal]
    */
-  async function uploadTo(name, files) {
+  async function uploadTo(name, files, uploadSignal) {
     if (language.value === "python") {
       // The upload would create the session without the interpreter.
       const creation = post("/api/sessions", { name, template: "python" }, { query: { owner }, signal });
       await creation.catch((error) => hasCode(error, "session_exists") || Promise.reject(error));
     }
     for (const [file, blob] of files) {
-      await upload({ name, owner }, file, blob);
+      await upload({ name, owner }, file, blob, { signal: uploadSignal });
       attachments.delete(file);
       showAttachments();
     }
     toast(`Uploaded ${plural(files.length, "file")} to ${name}, replacing any with the same name`);
   }
 
-  /** A session keeps its files, so sending them with every run would overwrite what the earlier runs wrote. */
-  async function moveAttachments() {
-    if (session.input.value && attachments.size) await uploadTo(session.input.value, [...attachments].map(([file, { blob }]) => [file, blob]));
+  /**
+   * Returns the request as it was at the click, after moving the attachments to its session. A session keeps its files,
+   * so sending them with every run would overwrite what the earlier runs wrote. Returns undefined if the person removes
+   * an attachment or starts another run meanwhile.
+   */
+  async function prepareRequest() {
+    const body = requestBody();
+    const name = body.session;
+    if (!name || !body.files) return body;
+    /** @type {[string, Blob][]} */
+    const files = [...attachments].map(([file, { blob }]) => [file, blob]);
+    moving.withdraw();
+    let isMoved = false;
+    await moving.run(async (moveSignal) => {
+      await uploadTo(name, files, AbortSignal.any([signal, moveSignal]));
+      isMoved = true;
+    });
+    return isMoved ? { ...body, files: undefined } : undefined;
   }
 
   /** @param {File[]} files */

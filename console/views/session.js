@@ -108,7 +108,7 @@ export async function sessionView({ root, id: name, query, signal, me }) {
 
   /** @param {File[]} files */
   async function receive(files) {
-    for (const file of files) await upload(session, `${query.get("dir") ?? ""}/${file.name}`, file, sessionId);
+    for (const file of files) await upload(session, `${query.get("dir") ?? ""}/${file.name}`, file, { sessionId });
     toast(`Uploaded ${plural(files.length, "file")}`);
     await showLatest();
   }

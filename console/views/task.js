@@ -17,10 +17,13 @@ const OUTPUT_STEPS = 200;
 /** The warning before a task runs again names at most this many calls. */
 const EFFECTS_MAX = 5;
 
-/** @param {Task} task */
-async function sideEffectWarning({ task_id }) {
+/**
+ * @param {Task} task
+ * @param {AbortSignal} signal
+ */
+async function sideEffectWarning({ task_id }, signal) {
   /** @type {{ events: TimelineEvent[], next_cursor?: string }} */
-  const { events, next_cursor } = await request(path`/api/tasks/${task_id}/timeline`);
+  const { events, next_cursor } = await request(path`/api/tasks/${task_id}/timeline`, { signal });
   const calls = events.filter((event) => event.side_effect);
   return notice(
     "warn",
@@ -30,11 +33,14 @@ async function sideEffectWarning({ task_id }) {
   );
 }
 
-/** @param {Task} task */
-async function confirmRerun(task) {
+/**
+ * @param {Task} task
+ * @param {AbortSignal} viewSignal Keeps the dialog from opening over another task's page.
+ */
+async function confirmRerun(task, viewSignal) {
   openDialog({
     title: "Run this task again?",
-    content: [h("p", "", "A new task runs the same code with the same input, from the first line."), task.called_out && (await sideEffectWarning(task))],
+    content: [h("p", "", "A new task runs the same code with the same input, from the first line."), task.called_out && (await sideEffectWarning(task, viewSignal))],
     confirm: task.called_out ? "Run again anyway" : "Run again",
     kind: task.called_out ? "danger" : "primary",
     async action(signal, idempotencyKey) {
@@ -47,9 +53,10 @@ async function confirmRerun(task) {
 /**
  * @param {Task} task
  * @param {Me} me
+ * @param {AbortSignal} viewSignal
  */
-function taskActions(task, me) {
-  if (task.finished_at) return !task.cron && button("Run again", () => confirmRerun(task), { icon: "undo" });
+function taskActions(task, me, viewSignal) {
+  if (task.finished_at) return !task.cron && button("Run again", () => confirmRerun(task, viewSignal), { icon: "undo" });
   const noun = task.cron ? "schedule" : "task";
   const consequence = task.cron
     ? "The schedule creates no more tasks, and cannot be resumed. The tasks that it has created are not affected."
@@ -101,7 +108,7 @@ export async function taskView(view) {
   const summary = h("div", "meta");
   const actions = h("div", "actions");
   const details = h("div", "card");
-  const showActions = liveRegion(actions, () => me.role !== "viewer" && taskActions(task, me));
+  const showActions = liveRegion(actions, () => me.role !== "viewer" && taskActions(task, me, signal));
   const showDetails = liveRegion(details, () => taskFacts(task, me));
 
   function render() {

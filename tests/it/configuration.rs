@@ -133,8 +133,14 @@ async fn a_protection_that_cannot_apply_stops_the_startup() {
         (rule("paths = ['/refunds/...']"), "no wildcards"),
         (rule("paths = ['/refunds,/charges']"), "no wildcards"),
         (rule("methods = ['PSOT']"), "PSOT"),
-        (server("shared = true") + "\ntools.approve = ['github.{create,delete}_item']", "only wildcard"),
-        (server("exclude-tools = ['create_item,delete_item']"), "only wildcard"),
+        (
+            server("shared = true") + "\ntools.approve = ['github.{create,delete}_item']",
+            "only wildcard",
+        ),
+        (
+            server("exclude-tools = ['create_item,delete_item']"),
+            "only wildcard",
+        ),
         (
             server("shared = true") + "\ntools.approve = ['githb.*']",
             "githb.*",

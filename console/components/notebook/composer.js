@@ -3,7 +3,7 @@
 import { address, path } from "../../lib/address.js";
 import { hasCode, post, randomId, request } from "../../lib/api.js";
 import { fill, h } from "../../lib/dom.js";
-import { button, form, submitButton } from "../actions.js";
+import { button, form, submitButton, withdrawable } from "../actions.js";
 import { badge, showErrorIn } from "../basics.js";
 import { editor } from "../code.js";
 import { execute, languagePicker, runButtonFor, saveDraft, sessionDraftKey } from "../execution.js";
@@ -32,16 +32,23 @@ export function editForm({ name, owner, signal }, commit, close) {
   const suggestion = `${name.replace(/-edit-[\da-f]{4}$/, "")}-edit-${randomId().slice(0, 4)}`;
   const forkName = h("input", { type: "text", required: true, value: suggestion, spellcheck: "false" });
 
-  async function runInFork() {
+  const sending = withdrawable("The request for a fork");
+  const cancel = () => {
+    sending.withdraw();
+    close();
+  };
+
+  /** @param {AbortSignal} formSignal */
+  async function runInFork(formSignal) {
     const start = commit.parent ? { heap: commit.parent } : { commit: 0 };
     /** @type {Session} */
-    const fork = await post("/api/sessions", { name: forkName.value, from: name, ...start }, { query: { owner }, signal });
+    const fork = await post("/api/sessions", { name: forkName.value, from: name, ...start }, { query: { owner }, signal: AbortSignal.any([signal, formSignal]) });
     editedRuns.set(fork.session_id, { ...commit.limits, code: code.input.value, language: commit.language, input: commit.input });
     location.hash = address("sessions", fork.name, { owner });
   }
 
   const help = h("p", "help", `The fork starts before run ${commit.number}. This session does not change.`, commit.called_out && " This run made external calls, which the edited code can repeat.");
-  const element = form(runInFork, [code.element, help], [submitButton("Run in a fork"), button("Cancel", close), h("label", "inline-field grow", "Fork name", forkName)]);
+  const element = form(() => sending.run(runInFork), [code.element, help], [submitButton("Run in a fork"), button("Cancel", cancel), h("label", "inline-field grow", "Fork name", forkName)]);
   return { element, focus: () => code.input.focus() };
 }
 

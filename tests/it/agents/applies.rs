@@ -115,7 +115,10 @@ async fn later_applies_and_undos_merge_with_a_persons_edits() {
     shop.work(&agent, "rm debug; sed -i s/3/three/ a").await;
     shop.work(&agent, "true").await;
     let (diff, note) = shop.cli_streams(&agent, &["diff"]).await;
-    assert!(!diff.contains("debug") && note.contains("--since-apply"), "{diff}{note}");
+    assert!(
+        !diff.contains("debug") && note.contains("--since-apply"),
+        "{diff}{note}"
+    );
     let diff = shop.cli(&agent, &["diff", "--since-apply"]).await;
     assert!(diff.contains("+three") && !diff.contains("+one"), "{diff}");
     assert_eq!(shop.apply(&agent).await, json!(["a", "debug"]));

@@ -279,7 +279,9 @@ pub(in crate::config) fn secrets(
 /// Whether a path has the wildcards or parameters of globs, routers or regular expressions, or is a list of paths.
 fn is_pattern(path: &str) -> bool {
     path.contains(['*', '{', '<', '[', '|', '\\'])
-        || ["/:", "/(", ".+", "/..", ",/", ", /"].iter().any(|part| path.contains(part))
+        || ["/:", "/(", ".+", "/..", ",/", ", /"]
+            .iter()
+            .any(|part| path.contains(part))
         || path.ends_with(['$', ' '])
 }
 

@@ -44,8 +44,27 @@ const CREDENTIAL_WORDS: [&str; 14] = [
 ];
 /// A name with such a last word describes a credential, as `TOKEN_FILE` does.
 const DESCRIPTION_WORDS: [&str; 21] = [
-    "file", "path", "dir", "url", "uri", "endpoint", "host", "domain", "mode", "type", "method",
-    "provider", "header", "name", "user", "username", "email", "prefix", "source", "mechanism", "plugin",
+    "file",
+    "path",
+    "dir",
+    "url",
+    "uri",
+    "endpoint",
+    "host",
+    "domain",
+    "mode",
+    "type",
+    "method",
+    "provider",
+    "header",
+    "name",
+    "user",
+    "username",
+    "email",
+    "prefix",
+    "source",
+    "mechanism",
+    "plugin",
 ];
 /// A key after such a word is an identifier, as `JIRA_PROJECT_KEY` is.
 const IDENTIFIER_KEYS: [&str; 4] = ["project_key", "space_key", "partition_key", "sort_key"];
@@ -73,7 +92,9 @@ impl ServerConfig {
                     let text = render(argument);
                     let text = text.reveal();
                     let first_word = text.split('=').next().unwrap_or_default();
-                    if HEADER_OPTIONS.contains(&option.as_str()) || HEADER_OPTIONS.contains(&first_word) {
+                    if HEADER_OPTIONS.contains(&option.as_str())
+                        || HEADER_OPTIONS.contains(&first_word)
+                    {
                         found.add_header_variables(argument);
                     }
                     // As in `--token=VALUE`, `docker -e TOKEN=VALUE` and `--header="Authorization: Bearer VALUE"`.
@@ -144,8 +165,15 @@ impl Credentials {
             self.add_encoded(password);
         }
         // A URL's query, or a connection string. One with semicolons can have spaces in its names and values.
-        let separators: &[char] = if value.contains(';') { &[';', '?', '&'] } else { &[' ', '?', '&'] };
-        for (name, part) in value.split(separators).filter_map(|pair| pair.split_once('=')) {
+        let separators: &[char] = if value.contains(';') {
+            &[';', '?', '&']
+        } else {
+            &[' ', '?', '&']
+        };
+        for (name, part) in value
+            .split(separators)
+            .filter_map(|pair| pair.split_once('='))
+        {
             let part = part.trim().trim_matches(['\'', '"']);
             if is_plain_name(name) && is_credential(name, part) {
                 self.add_encoded(part);
@@ -185,27 +213,36 @@ fn render(template: &Template) -> SecretText {
 
 /// Splits `NAME=VALUE` or `NAME: VALUE`.
 fn split_assignment(text: &str) -> Option<(&str, &str)> {
-    text.split_once(['=', ':']).filter(|(name, _)| is_plain_name(name) && !name.contains(' '))
+    text.split_once(['=', ':'])
+        .filter(|(name, _)| is_plain_name(name) && !name.contains(' '))
 }
 
 /// Whether the text can be the name of a setting, unlike a part of a URL or a path.
 fn is_plain_name(name: &str) -> bool {
-    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-. ".contains(&byte))
+    name.bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"_-. ".contains(&byte))
 }
 
 /// The password or token before the host. A URL parser would reject a list of hosts, and Go's `USER:PASSWORD@tcp(HOST)`.
 fn password_in_address(text: &str) -> Option<&str> {
-    let (scheme, rest) = text.split_once("://").or_else(|| text.contains("@tcp(").then_some(("", text)))?;
+    let (scheme, rest) = text
+        .split_once("://")
+        .or_else(|| text.contains("@tcp(").then_some(("", text)))?;
     let (user_info, _) = rest.split(['/', '?', '#']).next()?.rsplit_once('@')?;
     match user_info.split_once(':') {
         Some((user, password)) => (password != user).then_some(password),
-        None => (scheme.contains("http") && user_info.len() >= URL_TOKEN_BYTES_MIN).then_some(user_info),
+        None => {
+            (scheme.contains("http") && user_info.len() >= URL_TOKEN_BYTES_MIN).then_some(user_info)
+        }
     }
 }
 
 fn is_credential(name: &str, value: &str) -> bool {
-    let is_bearer_token = value.strip_prefix("Bearer ").is_some_and(|token| !token.contains(' '));
-    is_bearer_token || (is_credential_name(name) && !(value.starts_with('/') && Path::new(value).exists()))
+    let is_bearer_token = value
+        .strip_prefix("Bearer ")
+        .is_some_and(|token| !token.contains(' '));
+    is_bearer_token
+        || (is_credential_name(name) && !(value.starts_with('/') && Path::new(value).exists()))
 }
 
 fn is_credential_name(name: &str) -> bool {

@@ -184,7 +184,8 @@ impl ToolsConfig {
         let mut patterns = |key: &'static str, texts: &[String]| {
             let mut patterns = Vec::new();
             for text in texts {
-                let parsed = ToolPattern::parse(text).filter(|_| key != "approve" || pattern::is_glob(text));
+                let parsed =
+                    ToolPattern::parse(text).filter(|_| key != "approve" || pattern::is_glob(text));
                 let pattern = parsed.ok_or_else(|| ToolsError::Pattern {
                     key,
                     pattern: text.clone(),

@@ -176,7 +176,10 @@ impl ServerTable {
             (false, Some(Per::Session)) => ServerSharing::PerSession,
         };
         if !self.exclude_tools.iter().all(|glob| is_glob(glob)) {
-            return Err(invalid("exclude-tools", "expected one name in each entry, with `*` as the only wildcard"));
+            return Err(invalid(
+                "exclude-tools",
+                "expected one name in each entry, with `*` as the only wildcard",
+            ));
         }
         let owners = self.owners.as_ref().map(|names| {
             let owners = names.iter().map(|name| name.parse::<Owner>());

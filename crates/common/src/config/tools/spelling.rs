@@ -63,10 +63,16 @@ pub fn resembles(written: &str, name: &str) -> bool {
 pub(super) fn resembles_tool(written: &str, server: &str, tool: &str) -> bool {
     let glob = snake_case(written).replace(".*", "*");
     let prefixed = glob.strip_prefix("mcp__").unwrap_or(&glob);
-    let unprefixed = prefixed.strip_prefix(snake_case(server).as_str()).and_then(|rest| {
-        ["__", "_", ".", "/", ":"].into_iter().find_map(|separator| rest.strip_prefix(separator))
-    });
-    resembles(written, tool) || resembles(&glob, tool) || unprefixed.is_some_and(|glob| resembles(glob, tool))
+    let unprefixed = prefixed
+        .strip_prefix(snake_case(server).as_str())
+        .and_then(|rest| {
+            ["__", "_", ".", "/", ":"]
+                .into_iter()
+                .find_map(|separator| rest.strip_prefix(separator))
+        });
+    resembles(written, tool)
+        || resembles(&glob, tool)
+        || unprefixed.is_some_and(|glob| resembles(glob, tool))
 }
 
 /// Omits the first letter, because `lock` is not `block`.

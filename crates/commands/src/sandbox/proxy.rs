@@ -4,7 +4,6 @@
 //! `CONNECT` requests and forwards plain HTTP. It inserts no secrets, and does not look inside a tunnel. Each `tcp://`
 //! entry has a further listener, whose connections are relayed.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsFd as _, OwnedFd};
@@ -203,8 +202,17 @@ impl Proxy {
                     let task = AbortOnDropHandle::new(erased::spawn(transfer));
                     *current.lock().unwrap_or_else(PoisonError::into_inner) = Some(task);
                 };
-                let response = proxy.respond(request, start).await;
-                Ok::<_, Infallible>(response.unwrap_or_else(|failure| proxy.refuse(&failure)))
+                let is_repeatable = request.method().is_idempotent();
+                match proxy.respond(request, start).await {
+                    Ok(response) => Ok(response),
+                    // `curl --retry` would take a 502 as permission to send the request again. So its connection
+                    // breaks, as it would without a proxy.
+                    Err(failure) if failure.code == FailureCode::OutcomeUnknown && !is_repeatable => {
+                        proxy.record_denial(&failure);
+                        Err(io::Error::other(failure.message))
+                    }
+                    Err(failure) => Ok(proxy.refuse(&failure)),
+                }
             })
         });
         let mut builder = server::conn::http1::Builder::new();
@@ -254,7 +262,10 @@ impl Proxy {
         if let Some(parent) = parent {
             to_absolute_form(&mut request, &to, parent.authorization)?;
         }
-        let response = sender.send_request(request).await.map_err(lost)?;
+        let response = sender.send_request(request).await.map_err(|error| {
+            let message = format!("a request to {to} got no response, and may have taken effect: {error}");
+            Failure::new(FailureCode::OutcomeUnknown, message)
+        })?;
         Ok(response.map(Either::Left))
     }
 

@@ -73,6 +73,7 @@ declare namespace Prelude {
 
   /** The callbacks of a host call; calls/calls describes them. */
   interface Listener<Reply> {
+    promise?: Promise<unknown>;
     what: string;
     target?: string;
     isBackground?: boolean;

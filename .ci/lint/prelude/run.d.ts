@@ -2,6 +2,8 @@
 
 declare namespace Prelude {
   interface Host {
+    abandonCall: (id: number) => void;
+    interestIn: (promise: object, sampleClosure: Function) => number;
     findCleanup: (scheduler: boolean | number, isNewJob: boolean) => boolean | number;
     isCalledFromModule: () => boolean;
   }
@@ -24,6 +26,30 @@ declare namespace Prelude {
     unexaminedOrigin: () => number;
     /** Starts telling clean-up from other code, until the run ends. */
     watchCleanup: () => void;
+
+    /** Sets the function that is called before any promise is settled. */
+    watchSettling: (hook: ((promise: object) => void) | undefined) => void;
+
+    // time/timers
+    watchTimers: () => () => boolean;
+
+    // run/program
+    awaitsDroppedTimer: () => boolean;
+    interestIn: (promise: object) => number;
+
+    // calls/races
+    /** Records that a timer fires. */
+    noteTimer: () => void;
+    races: {
+      /** Reports a call that Python has stopped waiting for, if a timer can be the cause. */
+      abandon: (id: number) => void;
+      beforeDelivery: (id: number, isLast: boolean) => void;
+      begin: (call: RacedCall, operation: number, request: object) => void;
+      end: (id: number) => void;
+      /** The id of the latest call that may have side effects. */
+      newestId: () => number;
+      stopWatching: () => void;
+    };
 
     // calls/calls
     hasCleanupCall: () => boolean;
@@ -51,6 +77,12 @@ declare namespace Prelude {
 
     // run/warm_up_tools
     warmUpTools: () => Promise<void>;
+  }
+
+  interface RacedCall {
+    id: number;
+    isAnswered: boolean;
+    listener: { promise?: Promise<unknown> };
   }
 
   type PromiseHooks = Record<"init" | "before" | "after" | "settled", Function | undefined>;

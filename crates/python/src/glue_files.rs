@@ -15,6 +15,7 @@ macro_rules! embed {
 
 const FILES: &[(&str, &str)] = embed![
     "_mcp_v8/__init__.py",
+    "_mcp_v8/abandonment.py",
     "_mcp_v8/bridge.py",
     "_mcp_v8/builtin_functions.py",
     "_mcp_v8/builtin_types.py",

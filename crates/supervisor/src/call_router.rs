@@ -87,6 +87,10 @@ impl<'a> CallRouter<'a> {
                 }
                 return Ok(());
             }
+            from_worker::Frame::Abandoned(call) => {
+                self.host.note_abandoned(call.id);
+                return Ok(());
+            }
             from_worker::Frame::GoesOn(_) => {
                 if self.rests.swap(false, Ordering::AcqRel) {
                     self.host.resume_without_slot();

@@ -66,6 +66,9 @@ pub trait RunHost: Sync {
     /// The worker has reported that its code waits for a frame or a timer.
     fn note_idle(&self) {}
 
+    /// The worker has reported that its code has stopped waiting for a call, without closing it.
+    fn note_abandoned(&self, _call_id: u32) {}
+
     /// Called before a reply is sent to waiting code. Resolves once the run has a run slot again.
     fn reacquire_slot(&self) -> BoxFuture<'_, ()> {
         std::future::ready(()).boxed()

@@ -135,11 +135,7 @@ impl<'s> Evaluator<'_, 's, '_> {
         if self.cleanup.is_cancel_postponed {
             return;
         }
-        let pending = self.prelude.pending(self.scope);
         self.cleanup.is_cancelled = true;
-        // Python's timers serve asyncio, whose tasks are cancelled directly.
-        let has_timers = pending.timeouts || pending.intervals;
-        self.cleanup.has_abandoned_wait |= has_timers && !self.state.is_python_run.get();
         Prelude::notify_program(self.scope, ProgramEvent::IsCancelled);
     }
 
@@ -165,7 +161,8 @@ impl<'s> Evaluator<'_, 's, '_> {
     }
 
     pub(super) fn warn_of_skipped_cleanup(&mut self, warnings: &mut Vec<String>) {
-        if self.cleanup.has_abandoned_wait {
+        let awaits_timer = self.cleanup.is_cancelled && Prelude::awaits_dropped_timer(self.scope);
+        if self.cleanup.has_abandoned_wait || awaits_timer {
             warnings.push(ABANDONED_WAIT_WARNING.to_owned());
         }
         if self.prelude.has_resources(self.scope) {

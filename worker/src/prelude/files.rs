@@ -25,7 +25,7 @@ pub static FILES: &[(&str, &str)] = files! {
     "messages/tasks" "run/lifetime" "messages/handlers" "messages/message_event" "messages/message_port"
     "crypto/bytes" "crypto/algorithms" "crypto/keys" "crypto/jwk" "crypto/key_pairs" "crypto/secret_keys" "crypto/curves"
     "crypto/rsa" "crypto/derivation" "crypto/modern" "crypto/subtle" "crypto/crypto"
-    "calls/calls"
+    "calls/races" "calls/calls"
     "streams/basics" "streams/strategies" "streams/readable_state" "streams/source" "streams/default_controller"
     "streams/byte_queue" "streams/byte_controller" "streams/byte_interfaces" "streams/readers" "streams/tee"
     "streams/byte_tee" "streams/readable_stream" "streams/writable_state" "streams/writable_controller"

@@ -45,6 +45,11 @@ impl Prelude {
         Self::is_true(scope, "hasAwaitedWait")
     }
 
+    /// Whether a suspended async function depends on a timer that the cancellation has dropped.
+    pub fn awaits_dropped_timer(scope: &mut v8::PinScope<'_, '_>) -> bool {
+        Self::is_true(scope, "awaitsDroppedTimer")
+    }
+
     /// Whether clean-up waits for a call.
     pub fn has_cleanup_call(scope: &mut v8::PinScope<'_, '_>) -> bool {
         Self::is_true(scope, "hasCleanupCall")

@@ -13,6 +13,8 @@ use super::deep_source::with_overflow_guard;
 pub struct Region {
     /// The number of the innermost function, or 0 for the top level.
     pub function: u32,
+    /// The number of the function around that one.
+    pub parent: u32,
     /// Whether that function is declared `async`.
     pub is_async: bool,
     /// Whether the position is in a `finally` block of that function.
@@ -93,6 +95,7 @@ impl Collector {
         self.function_count += 1;
         let region = Region {
             function: self.function_count,
+            parent: self.current().function,
             is_async,
             is_finally: false,
         };

@@ -207,7 +207,9 @@ impl Proxy {
                     Ok(response) => Ok(response),
                     // `curl --retry` would take a 502 as permission to send the request again. So its connection
                     // breaks, as it would without a proxy.
-                    Err(failure) if failure.code == FailureCode::OutcomeUnknown && !is_repeatable => {
+                    Err(failure)
+                        if failure.code == FailureCode::OutcomeUnknown && !is_repeatable =>
+                    {
                         proxy.record_denial(&failure);
                         Err(io::Error::other(failure.message))
                     }
@@ -263,7 +265,8 @@ impl Proxy {
             to_absolute_form(&mut request, &to, parent.authorization)?;
         }
         let response = sender.send_request(request).await.map_err(|error| {
-            let message = format!("a request to {to} got no response, and may have taken effect: {error}");
+            let message =
+                format!("a request to {to} got no response, and may have taken effect: {error}");
             Failure::new(FailureCode::OutcomeUnknown, message)
         })?;
         Ok(response.map(Either::Left))

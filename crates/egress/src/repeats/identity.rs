@@ -1,15 +1,17 @@
 //! Decides whether two calls are the same request.
 //!
 //! Libraries change a request when they retry it: they count attempts in headers, sign it again and choose a new
-//! multipart boundary. So only the method, the URL and the body identify it.
+//! multipart boundary. So only the method, the URL and the body identify it, without the current time.
 
 use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use common::util::hex;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use url::Position;
 use worker_protocol::Operation;
 
+use super::times::CurrentTime;
 use crate::Effect;
 use crate::net::OutgoingRequest;
 
@@ -33,8 +35,11 @@ const ATTEMPT_HEADERS: [&str; 11] = [
 /// Hashes of the parts of a request. Steps store them, so neither the names nor the hashed bytes may change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RequestIdentity {
-    /// Equal for a request and its repeats.
+    /// Equal for a request and its exact repeats.
     pub request: String,
+    /// The same without the current time, if the query or the body states it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    timeless: Option<String>,
     /// The headers that a repeat would not change.
     pub headers: String,
     /// The idempotency key that the code has set.
@@ -44,7 +49,7 @@ pub(super) struct RequestIdentity {
 }
 
 impl RequestIdentity {
-    pub fn of(operation: i32, request: &str, body: &[u8], effect: &Effect) -> Self {
+    pub fn of(operation: i32, request: &str, body: &[u8], effect: &Effect, now_ms: u64) -> Self {
         let is_fetch = operation == i32::from(Operation::Fetch);
         let Some(http) = is_fetch
             .then(|| OutgoingRequest::read(request).ok())
@@ -52,6 +57,7 @@ impl RequestIdentity {
         else {
             return Self {
                 request: digest([&operation.to_be_bytes()[..], request.as_bytes(), body]),
+                timeless: timeless_digest(&[], &[request.as_bytes(), body], now_ms),
                 headers: String::new(),
                 own_key: None,
                 is_http: false,
@@ -76,12 +82,14 @@ impl RequestIdentity {
             http.method.as_str().as_bytes(),
             http.url.as_str().as_bytes(),
         ];
+        let mut parts = without_boundaries(&http.headers, body);
+        let request = digest(target.into_iter().chain(parts.iter().copied()));
+        parts.push(http.url.query().unwrap_or_default().as_bytes());
+        // A time in the path names a resource.
+        let resource = [target[0], http.url[..Position::AfterPath].as_bytes()];
         Self {
-            request: digest(
-                target
-                    .into_iter()
-                    .chain(without_boundaries(&http.headers, body)),
-            ),
+            request,
+            timeless: timeless_digest(&resource, &parts, now_ms),
             headers: digest(
                 headers
                     .into_iter()
@@ -91,6 +99,25 @@ impl RequestIdentity {
             is_http: true,
         }
     }
+
+    /// Whether nothing differs but the headers that describe an attempt.
+    pub fn is_identical(&self, other: &Self) -> bool {
+        self.request == other.request
+            && self.headers == other.headers
+            && self.own_key == other.own_key
+    }
+
+    pub fn is_same_request(&self, other: &Self) -> bool {
+        self.request == other.request
+            || (self.timeless.is_some() && self.timeless == other.timeless)
+    }
+}
+
+/// Returns `None` unless one of `parts` states the current time.
+fn timeless_digest(exact: &[&[u8]], parts: &[&[u8]], now_ms: u64) -> Option<String> {
+    let now = CurrentTime::at(now_ms);
+    let pieces: Vec<&[u8]> = parts.iter().flat_map(|part| now.split(part)).collect();
+    (pieces.len() > parts.len()).then(|| digest(exact.iter().copied().chain(pieces)))
 }
 
 fn without_boundaries<'a>(headers: &HeaderMap, body: &'a [u8]) -> Vec<&'a [u8]> {

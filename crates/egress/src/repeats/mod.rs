@@ -2,12 +2,14 @@
 
 mod identity;
 mod key;
+mod races;
 mod rule;
 mod run;
+mod times;
 mod warning;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -31,8 +33,6 @@ const ANSWERED_MAX: usize = 256;
 const WARNINGS_MAX: usize = 5;
 /// Identical requests that start closer together than this are concurrent on purpose.
 const OVERLAP_MS_MIN: u64 = 50;
-/// A worker reports that it is idle after 20 ms. A frame that is younger than this has crossed that report, and wakes it.
-const IDLE_AFTER_MIN: Duration = Duration::from_millis(15);
 
 /// One sending of a request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -42,6 +42,9 @@ struct Sending {
     /// `None` while the call is queued or waits for approval.
     sent_ms: Option<u64>,
     key: Option<CallIdempotencyKey>,
+    /// Whether the host has accepted it, but only after the code had stopped waiting.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_late: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -55,6 +58,12 @@ struct TrackedCall {
     /// Whether a timer has made the code go on without this call's response, as in a `Promise.race`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_overdue: bool,
+    /// Whether the worker has reported that. Unlike `is_overdue`, this is no guess.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_abandoned: bool,
+    /// Whether a repeat was sent while this call was in flight, and has taken its place.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_repeated: bool,
     /// Whether the code has sent this request several times at once on purpose. It then never counts as overdue.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_concurrent: bool,
@@ -69,21 +78,24 @@ struct TrackedCall {
 }
 
 impl TrackedCall {
-    fn new(call: &Call, effect: &Effect) -> Option<Self> {
+    fn new(call: &Call, effect: &Effect, now_ms: u64) -> Option<Self> {
         if !matches!(call.operation(), Operation::Fetch | Operation::Tool) {
             return None;
         }
         let body = call.body.as_deref().unwrap_or_default();
         Some(Self {
             sending: Sending {
-                identity: RequestIdentity::of(call.operation, &call.request, body, effect),
+                identity: RequestIdentity::of(call.operation, &call.request, body, effect, now_ms),
                 what: effect.what.clone(),
                 sent_ms: None,
                 key: None,
+                is_late: false,
             },
             earlier: None,
             overdue_twin: None,
             is_overdue: false,
+            is_abandoned: false,
+            is_repeated: false,
             is_concurrent: false,
             hazard: None,
             status: None,
@@ -138,7 +150,7 @@ impl RepeatTracker {
     /// payments that were both lost keep their two keys.
     pub fn begin(&mut self, call: &Call, effect: &Effect, now_ms: u64) {
         let Some(mut tracked) =
-            TrackedCall::new(call, effect).filter(|_| !self.open.contains_key(&call.id))
+            TrackedCall::new(call, effect, now_ms).filter(|_| !self.open.contains_key(&call.id))
         else {
             return;
         };
@@ -147,10 +159,11 @@ impl RepeatTracker {
             .lost
             .iter()
             .enumerate()
-            .filter(|(_, lost)| lost.identity.request == identity.request)
+            .filter(|(_, lost)| lost.identity.is_same_request(identity))
             .min_by_key(|(_, lost)| {
                 (
                     lost.identity.own_key != identity.own_key,
+                    lost.identity.request != identity.request,
                     lost.identity.headers != identity.headers,
                 )
             })
@@ -162,11 +175,11 @@ impl RepeatTracker {
                     .key
                     .as_ref()
                     .is_some_and(|key| now_ms < key.until_ms);
-            tracked.hazard = (inherits_key && earlier.identity.headers != identity.headers)
+            tracked.hazard = (inherits_key && !earlier.identity.is_identical(identity))
                 .then_some(Hazard::HeadersChanged);
             tracked.earlier = Some(earlier);
         } else if let Some(twin) = self.unanswered_twin(identity) {
-            if twin.is_overdue {
+            if twin.is_overdue || twin.is_abandoned {
                 tracked.overdue_twin = Some(twin.sending.clone());
             } else {
                 let age_ms = now_ms.saturating_sub(twin.sending.sent_ms.unwrap_or(now_ms));
@@ -182,16 +195,21 @@ impl RepeatTracker {
     }
 
     /// Starts tracking a call that is known to repeat nothing.
-    fn begin_original(&mut self, call: &Call, effect: &Effect) {
+    fn begin_original(&mut self, call: &Call, effect: &Effect, now_ms: u64) {
         self.open
-            .extend(TrackedCall::new(call, effect).map(|tracked| (call.id, tracked)));
+            .extend(TrackedCall::new(call, effect, now_ms).map(|tracked| (call.id, tracked)));
     }
 
-    /// The oldest unanswered call that is the same in every respect.
+    /// The oldest unanswered call that is the same in every respect, or an abandoned one that is the same request.
     fn unanswered_twin(&mut self, identity: &RequestIdentity) -> Option<&mut TrackedCall> {
         self.open
             .values_mut()
-            .find(|call| call.status.is_none() && call.sending.identity == *identity)
+            .filter(|call| call.status.is_none())
+            .find(|call| {
+                let other = &call.sending.identity;
+                other.is_identical(identity)
+                    || (call.is_abandoned && other.is_same_request(identity))
+            })
     }
 
     /// Whether a call with this description could be a repeat.
@@ -199,44 +217,10 @@ impl RepeatTracker {
         let overdue = self
             .open
             .values()
-            .filter(|call| call.is_overdue && call.is_in_flight())
+            .filter(|call| (call.is_overdue || call.is_abandoned) && call.is_in_flight())
             .map(|call| &call.sending);
         let mut doubts = self.lost.iter().chain(overdue);
         doubts.any(|sending| sending.what == what)
-    }
-
-    /// Records that the worker has reported that it is idle.
-    pub fn note_idle(&mut self) {
-        self.is_idle = self.is_quiet();
-    }
-
-    fn is_quiet(&self) -> bool {
-        self.last_frame
-            .is_none_or(|sent| sent.elapsed() >= IDLE_AFTER_MIN)
-    }
-
-    /// Records that a durable program pauses for a step.
-    pub fn note_pause(&mut self, now_ms: u64) {
-        self.quiet_pause_ms = self.is_quiet().then_some(now_ms);
-    }
-
-    /// Records when the next timer of the paused program is due. A timeout can pass during a slow step, so that the
-    /// worker never reports that it is idle.
-    pub fn note_next_timer(&mut self, due_ms: Option<u64>) {
-        if let Some((paused_ms, due_ms)) = self.quiet_pause_ms.take().zip(due_ms) {
-            self.is_idle |=
-                Duration::from_millis(due_ms.saturating_sub(paused_ms)) >= IDLE_AFTER_MIN;
-        }
-    }
-
-    /// Records that the code makes a call of any kind. A timeout that only races a request leaves it in flight, and
-    /// is visible only because the code continues although nothing has arrived.
-    pub fn note_call(&mut self) {
-        if std::mem::take(&mut self.is_idle) {
-            for call in self.open.values_mut() {
-                call.is_overdue = call.is_in_flight() && !call.is_concurrent;
-            }
-        }
     }
 
     /// Tracks a safe call if it follows the redirect of a tracked one. To the code, both are one request.
@@ -289,6 +273,12 @@ impl RepeatTracker {
         {
             call.sending.sent_ms = Some(at_ms);
             call.sending.key = key;
+            if let Some(twin) = call.overdue_twin.clone() {
+                let others = self.open.range_mut(..id).map(|(_, other)| other);
+                for other in others.filter(|other| other.sending.identity == twin.identity) {
+                    other.is_repeated = true;
+                }
+            }
         }
     }
 
@@ -358,6 +348,10 @@ impl RepeatTracker {
         };
         let earlier = call.earlier.take();
         if call.sending.sent_ms.is_none() {
+            // A late response needs a warning only once the code has tried again.
+            if earlier.as_ref().is_some_and(|earlier| earlier.is_late) {
+                self.add_hazard(Hazard::Unanswered, &call.sending.what);
+            }
             return self.lost.extend(earlier);
         }
         if let Some(hazard) = call.hazard.take() {
@@ -382,7 +376,7 @@ impl RepeatTracker {
     fn add_lost(&mut self, sending: Sending) {
         self.lost.push_back(sending);
         if self.lost.len() > LOST_MAX
-            && let Some(oldest) = self.lost.pop_front()
+            && let Some(oldest) = self.lost.pop_front().filter(|oldest| !oldest.is_late)
         {
             self.add_hazard(Hazard::Unanswered, &oldest.what);
         }
@@ -406,7 +400,8 @@ impl RepeatTracker {
         let unanswered = self
             .lost
             .iter()
-            .chain(self.open.values().filter_map(|call| call.earlier.as_ref()));
+            .chain(self.open.values().filter_map(|call| call.earlier.as_ref()))
+            .filter(|lost| !lost.is_late);
         let all = self
             .hazards
             .iter()

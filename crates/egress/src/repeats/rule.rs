@@ -82,6 +82,7 @@ impl RepeatTracker {
         };
         let state = match lost.is_in_flight {
             true => "is still unanswered",
+            false if original.is_late => "was answered after the code had stopped waiting",
             false => "got no complete response",
         };
         let message = format!(

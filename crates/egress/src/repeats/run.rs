@@ -62,7 +62,8 @@ impl State {
     /// Starts to track an upload that is already on its way.
     fn track_upload(&mut self, id: u32) {
         if let Some(upload) = self.uploads.remove(&id).filter(|upload| !upload.is_held) {
-            self.tracker.begin_original(&upload.call, &upload.effect);
+            self.tracker
+                .begin_original(&upload.call, &upload.effect, now_ms());
             self.tracker.mark_sent(id, now_ms(), upload.key);
         }
     }
@@ -182,6 +183,13 @@ impl RunRepeats {
     pub fn note_idle(&self) {
         if let Some(state) = &mut *self.state() {
             state.tracker.note_idle();
+        }
+    }
+
+    /// See [`RepeatTracker::note_abandoned`].
+    pub fn note_abandoned(&self, id: u32) {
+        if let Some(state) = &mut *self.state() {
+            state.tracker.note_abandoned(id);
         }
     }
 

@@ -11,7 +11,7 @@ pub(super) enum Hazard {
     /// The request was repeated without protection. Only the steps of release 0.7.0 and earlier have this.
     #[serde(alias = "key_changed", alias = "key_expired", alias = "tool_repeated")]
     Repeated,
-    /// The request got the key of a lost one that had other headers.
+    /// The request got the key of a lost one that had other headers, or stated another time.
     HeadersChanged,
     /// The request was sent while the same one was in flight, and nothing shows that it is a retry.
     Overlapped,
@@ -28,7 +28,7 @@ impl Hazard {
                 "{what} was sent again after its response was lost, so it may have taken effect twice"
             ),
             Self::HeadersChanged => format!(
-                "{what} got the idempotency key of a lost request with the same body and other headers, so the host may have \
+                "{what} got the idempotency key of a lost request with other headers or another timestamp, so the host may have \
                  ignored it; give different requests their own keys"
             ),
             Self::Overlapped => format!(

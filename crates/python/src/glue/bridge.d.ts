@@ -16,6 +16,8 @@ declare namespace Bridge {
     };
     /** Starts work that is clean-up if the running Python code is. Engines up to 0.7.0 lack this. */
     callWithOrigin?<T>(start: () => T): T;
+    /** Reports calls that nothing waits for. Engines up to 0.7.0 lack this. */
+    races?: { abandon(id: number): void; newestId(): number };
     /** The node's TCP connections. Engines up to 0.6.0 lack this. */
     sockets?(): {
       routeOf(name: string, port: number): string | undefined;

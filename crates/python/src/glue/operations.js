@@ -70,17 +70,22 @@ export function createOperations(host) {
      * @param {string} requestJson
      * @param {unknown} payload
      * @param {(value: unknown, failureJson: string | undefined) => void} onSettled
-     * @returns {AbortController}
+     * @returns {AbortController & { abandon(): void }}
      */
     start_operation(name, requestJson, payload, onSettled) {
       const controller = new AbortController();
       const run = async () => await operations[name](parse(requestJson), controller.signal, payload);
+      const earlierId = host.races?.newestId();
       // Only the operation acts for its caller. The code that it wakes has an origin of its own.
       (host.callWithOrigin?.(run) ?? run()).then(
         (value) => onSettled(value, undefined),
         (error) => onSettled(undefined, describeFailure(error)),
       );
-      return controller;
+      const id = host.races?.newestId();
+      const abandon = () => {
+        if (id !== undefined && id !== earlierId) host.races?.abandon(id);
+      };
+      return Object.assign(controller, { abandon });
     },
 
     // An engine up to 0.6.0 has no sockets, and routes nothing.

@@ -211,6 +211,10 @@ impl RunHost for ExecutionRecord {
         })
     }
 
+    fn note_abandoned(&self, call_id: u32) {
+        self.context.call_log.repeats.note_abandoned(call_id);
+    }
+
     fn note_idle(&self) {
         self.context.call_log.repeats.note_idle();
     }

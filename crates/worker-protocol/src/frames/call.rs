@@ -101,6 +101,14 @@ pub struct Close {
     pub is_aborted: bool,
 }
 
+/// Tells the node that a call has lost a race against a timer. The call continues.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct AbandonedCall {
+    /// The [`Call::id`].
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+}
+
 /// The run is idle until the node sends a frame.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RunIdle {}

@@ -81,7 +81,7 @@ pub struct FromWorker {
     /// The frame, or `None` if this build does not know its type.
     #[prost(
         oneof = "from_worker::Frame",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17"
     )]
     pub frame: Option<from_worker::Frame>,
 }
@@ -139,5 +139,8 @@ pub mod from_worker {
         /// The code makes a blocking call.
         #[prost(message, tag = "16")]
         Question(super::BlockingCall),
+        /// Nothing waits for a call any more.
+        #[prost(message, tag = "17")]
+        Abandoned(super::AbandonedCall),
     }
 }

@@ -1,6 +1,6 @@
 //! Host functions with which `calls/calls.js` sends host calls to the node.
 
-use worker_protocol::{BodyChunk, Call, ChunkRequest, Close, from_worker};
+use worker_protocol::{AbandonedCall, BodyChunk, Call, ChunkRequest, Close, from_worker};
 
 use super::view_bytes;
 use crate::channel;
@@ -67,6 +67,16 @@ pub fn close_call(
     let id = id(scope, &arguments);
     let is_aborted = arguments.get(1).is_true();
     channel::send(from_worker::Frame::Close(Close { id, is_aborted }));
+}
+
+/// `abandonCall(id)`: reports that nothing waits for a host call any more.
+pub fn abandon_call(
+    scope: &mut v8::PinScope<'_, '_>,
+    arguments: Arguments<'_>,
+    _result: v8::ReturnValue<'_, v8::Value>,
+) {
+    let id = id(scope, &arguments);
+    channel::send(from_worker::Frame::Abandoned(AbandonedCall { id }));
 }
 
 fn id(scope: &mut v8::PinScope<'_, '_>, arguments: &Arguments<'_>) -> u32 {

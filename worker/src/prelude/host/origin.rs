@@ -10,6 +10,8 @@ use crate::source::finally_blocks::{Region, Regions};
 const FRAMES_EXAMINED_MAX: usize = 1000;
 /// The script that examines the stack. Its frames are not part of what it asks about.
 const OWN_SCRIPT: &str = "run/origin";
+/// The mark with which the prelude calls a `.finally` callback.
+const FINALLY_CALLBACK: f64 = -0.5;
 
 thread_local! {
     /// The scripts that have been on an examined stack, by id.
@@ -48,6 +50,9 @@ unsafe extern "C" fn dispose(count: c_int, arguments: *mut usize, isolate: *mut 
 ///
 /// Packages also use `finally` in their ordinary work, as `pg` does to flush each query. Their blocks count only in a
 /// function that has been waiting since before the cancellation. `isNewJob` says that the current job is younger.
+///
+/// Such a block may start the next job of a queue, which then enters the same function again. So everything that it calls
+/// or schedules gets the function's number, negated, and is clean-up only until that happens.
 pub fn find_cleanup(
     scope: &mut v8::PinScope<'_, '_>,
     arguments: v8::FunctionCallbackArguments<'_>,
@@ -60,33 +65,56 @@ pub fn find_cleanup(
     let Some(trace) = v8::StackTrace::current_stack_trace(scope, FRAMES_EXAMINED_MAX) else {
         return;
     };
-    let scheduler = v8::Local::<v8::Number>::try_from(arguments.get(0));
-    let scheduler = scheduler.ok().map(|number| number.value() as u64);
+    let mark = v8::Local::<v8::Number>::try_from(arguments.get(0)).ok();
+    let mut mark = mark.map(|number| number.value());
     let is_new_job = arguments.get(1).is_true();
     let frames = frames_of(scope, trace);
+    if mark == Some(FINALLY_CALLBACK) {
+        // The function around a package's callback stands for the one with the `try`.
+        let callback = frames.last().filter(|frame| frame.is_in_package);
+        let Some(parent) = callback.and_then(|frame| frame.parent) else {
+            return result.set_bool(true);
+        };
+        mark = Some(-(parent as f64));
+    }
+    let scheduler = mark.map(|mark| mark.abs() as u64);
     let mut is_scheduled = scheduler.is_some() && trace.get_frame_count() < FRAMES_EXAMINED_MAX;
-    let mut innermost_cleanup = None;
+    let mut found = None;
     for (index, frame) in frames.iter().enumerate() {
         let is_scheduler = scheduler == Some(frame.function);
-        let is_resumed = index + 1 == frames.len() && frame.region.is_async;
-        let counts = !frame.is_in_package || (is_resumed && (is_scheduler || !is_new_job));
-        if frame.region.is_finally && counts {
-            if !frame.is_innermost {
-                return result.set_bool(true);
-            }
-            innermost_cleanup = Some(frame.function);
-        }
         is_scheduled &= !is_scheduler;
+        if !frame.region.is_finally {
+            continue;
+        }
+        if frame.is_in_package {
+            let is_resumed = index + 1 == frames.len() && frame.region.is_async;
+            let mut callees = frames[..index].iter();
+            if is_resumed
+                && (is_scheduler || !is_new_job)
+                && callees.all(|callee| callee.function != frame.function)
+            {
+                found = Some(-(frame.function as f64));
+            }
+        } else if frame.is_innermost {
+            found = Some(frame.function as f64);
+        } else {
+            return result.set_bool(true);
+        }
     }
-    match innermost_cleanup {
-        Some(function) if !is_scheduled => result.set_double(function as f64),
-        _ => result.set_bool(is_scheduled),
+    match mark.filter(|_| is_scheduled) {
+        Some(mark) if mark > 0.0 => result.set_bool(true),
+        inherited => match inherited.or(found) {
+            Some(mark) => result.set_double(mark),
+            None => result.set_bool(false),
+        },
     }
 }
 
 struct Frame {
     /// Identifies the function among those of all scripts.
     function: u64,
+    /// Identifies the function around it, unless that is the top level.
+    parent: Option<u64>,
     region: Region,
     is_innermost: bool,
     is_in_package: bool,
@@ -105,8 +133,10 @@ fn frames_of(scope: &v8::PinScope<'_, '_>, trace: v8::Local<'_, v8::StackTrace>)
         }
         let region = region_of(scope, frame);
         let path = name.strip_prefix("file://").unwrap_or(&name);
+        let identify = |function: u32| ((frame.get_script_id() as u64) << 24) | u64::from(function);
         frames.push(Frame {
-            function: ((frame.get_script_id() as u64) << 24) | u64::from(region.function),
+            function: identify(region.function),
+            parent: (region.parent != 0).then(|| identify(region.parent)),
             region,
             is_innermost: std::mem::take(&mut is_innermost),
             is_in_package: path.starts_with("/packages/") || path.contains("/node_modules/"),

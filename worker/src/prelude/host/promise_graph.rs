@@ -21,6 +21,7 @@ mod field {
     pub const FUNCTION_SHARED: usize = 4;
     pub const FUNCTION_CONTEXT: usize = 5;
     pub const SHARED_BUILTIN_ID: usize = 2;
+    pub const GENERATOR_FUNCTION: usize = 3;
     /// The promise of an async function, or the first request of an async generator.
     pub const GENERATOR_OUTPUT: usize = 11;
     pub const REQUEST_NEXT: usize = 1;
@@ -36,6 +37,8 @@ mod field {
 
 /// V8's built-in closures have small contexts. A larger one is the native context.
 const BUILTIN_CONTEXT_SLOTS_MAX: usize = 32;
+/// Bounds the recursion of [`Search::interest`].
+const INTEREST_VISITS_MAX: usize = 200;
 
 unsafe extern "C" {
     /// `v8::internal::Builtins::name`
@@ -54,7 +57,7 @@ pub fn is_promise_wanted(
 }
 
 /// `isPromiseAwaited(promise, sampleClosure)`: whether a suspended async function that has not lost a race depends on
-/// the promise.
+/// the promise. For a function, this examines the promises that it can settle.
 pub fn is_promise_awaited(
     _scope: &mut v8::PinScope<'_, '_>,
     arguments: v8::FunctionCallbackArguments<'_>,
@@ -63,8 +66,29 @@ pub fn is_promise_awaited(
     result.set_bool(search(&arguments, Goal::AsyncFunction));
 }
 
+/// `interestIn(promise, sampleClosure)`: returns an [`Interest`].
+pub fn interest_in(
+    _scope: &mut v8::PinScope<'_, '_>,
+    arguments: v8::FunctionCallbackArguments<'_>,
+    mut result: v8::ReturnValue<'_, v8::Value>,
+) {
+    let mut search = new_search(&arguments, Goal::AsyncFunction);
+    result.set_int32(search.interest(Tagged::of(arguments.get(0))) as i32);
+}
+
 fn search(arguments: &v8::FunctionCallbackArguments<'_>, goal: Goal) -> bool {
-    let [promise, sample] = [0, 1].map(|index| Tagged::of(arguments.get(index)));
+    let mut search = new_search(arguments, goal);
+    let start = Tagged::of(arguments.get(0));
+    if start.value().is_function() {
+        search.push_captured(start, false);
+    } else {
+        search.stack.push((start, false));
+    }
+    search.run()
+}
+
+fn new_search(arguments: &v8::FunctionCallbackArguments<'_>, goal: Goal) -> Search {
+    let sample = Tagged::of(arguments.get(1));
     // SAFETY: the prelude passes a closure over one variable that it assigns to.
     let (shared_map, variable) = unsafe {
         let context = sample.field(field::FUNCTION_CONTEXT);
@@ -73,14 +97,14 @@ fn search(arguments: &v8::FunctionCallbackArguments<'_>, goal: Goal) -> bool {
             context.field(field::CONTEXT_FIRST_VARIABLE),
         )
     };
-    let search = Search {
+    Search {
         goal,
         shared_map,
         cell_map: variable.map().filter(|_| !variable.data().is_value()),
-        stack: vec![(promise, false)],
+        stack: Vec::new(),
         visited: BTreeSet::new(),
-    };
-    search.run()
+        interest_visits: 0,
+    }
 }
 
 /// A word of V8's heap: a small integer, or the address of a live object plus one.
@@ -136,6 +160,37 @@ impl Tagged {
         first.filter(|it| it.integer().is_none())
     }
 
+    /// For each reaction of a pending promise, its two handlers and the promise that it derives.
+    fn reactions(self) -> impl Iterator<Item = [Self; 3]> {
+        let reactions = std::iter::successors(self.first_reaction(), |reaction| {
+            // SAFETY: every reaction has this field.
+            let next = unsafe { reaction.field(field::REACTION_NEXT) };
+            next.integer().is_none().then_some(next)
+        });
+        reactions.map(|reaction| {
+            // SAFETY: these are the fields of a reaction.
+            let read = |index| unsafe { reaction.field(index) };
+            let mut derived = read(field::REACTION_DERIVED);
+            if !derived.data().is_value() {
+                // SAFETY: the field holds a promise, `undefined` or a capability; only the last is no value.
+                derived = unsafe { derived.field(field::CAPABILITY_PROMISE) };
+            }
+            [
+                read(field::REACTION_ON_FULFILLED),
+                read(field::REACTION_ON_REJECTED),
+                derived,
+            ]
+        })
+    }
+
+    /// The context around this one. The outermost is the native context, which has V8's own data and no variables.
+    fn outer_context(self) -> Option<Self> {
+        // SAFETY: every context has this slot.
+        let read = || unsafe { self.field(field::CONTEXT_PREVIOUS) };
+        let outer = self.data().is_context().then(read);
+        outer.filter(|outer| outer.data().is_context())
+    }
+
     /// The variables of a context. Empty for any other object.
     fn variables(self) -> impl ExactSizeIterator<Item = Self> {
         // SAFETY: in a context, this field holds the number of slots.
@@ -151,6 +206,17 @@ impl Tagged {
 enum Goal {
     AnyConsumer,
     AsyncFunction,
+}
+
+/// Who still wants the value of a promise. Of several consumers, the greatest counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Interest {
+    /// Only callbacks get it.
+    Unknown = 0,
+    /// It leads to a promise that something else has settled, as in a lost race.
+    Lost = 1,
+    /// An async function waits for it.
+    Waiting = 2,
 }
 
 /// The kind of handler that a reaction calls.
@@ -178,6 +244,7 @@ struct Search {
     stack: Vec<(Tagged, bool)>,
     /// The promises and contexts already visited, each with its `await` flag.
     visited: BTreeSet<(Tagged, bool)>,
+    interest_visits: usize,
 }
 
 impl Search {
@@ -187,26 +254,98 @@ impl Search {
             if !self.visited.insert((promise, is_awaited)) {
                 continue;
             }
-            let mut next = promise.first_reaction();
-            if next.is_none() && (is_awaited || self.goal == Goal::AnyConsumer) {
+            if promise.first_reaction().is_none() && (is_awaited || self.goal == Goal::AnyConsumer)
+            {
                 return true;
             }
-            while let Some(reaction) = next {
-                // SAFETY: these are the fields of a reaction.
-                let [following, on_fulfilled, on_rejected, derived] = [
-                    field::REACTION_NEXT,
-                    field::REACTION_ON_FULFILLED,
-                    field::REACTION_ON_REJECTED,
-                    field::REACTION_DERIVED,
-                ]
-                .map(|index| unsafe { reaction.field(index) });
+            for [on_fulfilled, on_rejected, derived] in promise.reactions() {
                 if self.follow(on_fulfilled, on_rejected, derived, is_awaited) {
                     return true;
                 }
-                next = Some(following).filter(|it| it.integer().is_none());
             }
         }
         false
+    }
+
+    /// Unlike [`Self::run`], this passes through an async function whose own result has lost a race.
+    fn interest(&mut self, promise: Tagged) -> Interest {
+        let mut greatest = Interest::Unknown;
+        for [on_fulfilled, _, derived] in promise.reactions() {
+            self.interest_visits += 1;
+            if self.interest_visits > INTEREST_VISITS_MAX {
+                return Interest::Waiting;
+            }
+            greatest = greatest.max(self.interest_of_reaction(on_fulfilled, derived));
+        }
+        greatest
+    }
+
+    fn interest_of_reaction(&mut self, handler: Tagged, derived: Tagged) -> Interest {
+        match self.classify(handler) {
+            Handler::Await(generator) => {
+                self.push_outputs(generator);
+                let outputs = std::mem::take(&mut self.stack).into_iter();
+                let mut interest = outputs
+                    .map(|(output, _)| self.interest(output))
+                    .fold(Interest::Unknown, Interest::max);
+                if interest == Interest::Unknown {
+                    // SAFETY: every generator has this field.
+                    let function = unsafe { generator.field(field::GENERATOR_FUNCTION) };
+                    interest = self.interest_of_captured(function);
+                }
+                match interest {
+                    Interest::Unknown => Interest::Waiting,
+                    known => known,
+                }
+            }
+            Handler::Collector(target) | Handler::Resolver(target) => {
+                self.interest_of_target(target)
+            }
+            Handler::Closure(_) | Handler::Other => match self.interest(derived) {
+                Interest::Unknown => self.interest_of_captured(handler),
+                known => known,
+            },
+        }
+    }
+
+    fn interest_of_target(&mut self, promise: Tagged) -> Interest {
+        match promise.is_pending_promise() {
+            true => self.interest(promise),
+            false => Interest::Lost,
+        }
+    }
+
+    /// Follows a handwritten race, as in `new Promise((resolve) => { call.then((it) => resolve(it)); ... })`. Only the
+    /// function's own scope counts, and not that of a script or module, whose `resolve` has other purposes.
+    fn interest_of_captured(&mut self, function: Tagged) -> Interest {
+        let Handler::Closure(context) = self.classify(function) else {
+            return Interest::Unknown;
+        };
+        let mut greatest = Interest::Unknown;
+        if context
+            .outer_context()
+            .and_then(Tagged::outer_context)
+            .is_some()
+        {
+            for variable in context.variables() {
+                if let Some(target) = self.promise_of_resolver(variable) {
+                    greatest = greatest.max(self.interest_of_target(target));
+                }
+            }
+        }
+        greatest
+    }
+
+    /// The promise that a variable of a context settles, if it holds a `resolve` or `reject`.
+    fn promise_of_resolver(&self, mut variable: Tagged) -> Option<Tagged> {
+        if self.cell_map.is_some() && variable.map() == self.cell_map {
+            // SAFETY: the map check shows that `variable` is a cell.
+            variable = unsafe { variable.field(field::CELL_VALUE) };
+        }
+        match self.classify(variable) {
+            Handler::Resolver(promise) => Some(promise),
+            _ => None,
+        }
     }
 
     /// Queues the promises that depend on one reaction. Returns true if the reaction itself is the goal.
@@ -217,11 +356,6 @@ impl Search {
         derived: Tagged,
         is_awaited: bool,
     ) -> bool {
-        let derived = match derived.data().is_value() {
-            true => derived,
-            // SAFETY: this field of a reaction holds a promise, `undefined` or a capability; only the last is no value.
-            false => unsafe { derived.field(field::CAPABILITY_PROMISE) },
-        };
         let mut forwards = true;
         match self.classify(on_fulfilled) {
             Handler::Await(_) | Handler::Collector(_) if self.goal == Goal::AnyConsumer => {
@@ -276,18 +410,11 @@ impl Search {
             _ => return,
         };
         while self.visited.insert((context, is_awaited)) {
-            // SAFETY: every context has this slot.
-            let outer = unsafe { context.field(field::CONTEXT_PREVIOUS) };
-            // The outermost context is the native one, which has V8's own data and no variables.
-            if !outer.data().is_context() {
+            let Some(outer) = context.outer_context() else {
                 return;
-            }
-            for mut variable in context.variables() {
-                if self.cell_map.is_some() && variable.map() == self.cell_map {
-                    // SAFETY: the map check shows that `variable` is a cell.
-                    variable = unsafe { variable.field(field::CELL_VALUE) };
-                }
-                if let Handler::Resolver(promise) = self.classify(variable) {
+            };
+            for variable in context.variables() {
+                if let Some(promise) = self.promise_of_resolver(variable) {
                     self.push_unresolved(promise, is_awaited);
                 }
             }

@@ -13,7 +13,8 @@ from typing import Any
 from _mcp_v8_core import schedule
 from pyodide.webloop import PyodideFuture, PyodideTask, WebLoop, WebLoopPolicy
 
-from . import operations, origins, runs, texts
+from . import abandonment, operations, origins, runs, texts
+from .abandonment import executor_results
 from .timers import _result_of
 
 CANCEL_GRACE_SECS = 5
@@ -31,8 +32,6 @@ _scope: ContextVar[TaskSet | None] = ContextVar("asyncio_run_tasks", default=Non
 _depth = ContextVar("asyncio_run_depth", default=0)
 # Tasks that have outlived their run. The references keep their `finally` blocks from running during a later run.
 _abandoned: set[asyncio.Task[Any]] = set()
-# The tasks of `run_in_executor`, with their results.
-executor_results: dict[asyncio.Task[Any], asyncio.Future[Any]] = {}
 
 
 def install() -> None:
@@ -45,6 +44,8 @@ def install() -> None:
     loop = asyncio.get_event_loop()
     WebLoopPolicy.new_event_loop = lambda _policy: loop
     asyncio.run = _asyncio_run
+    for future_type in PyodideTask, PyodideFuture, operations.Operation:
+        abandonment.watch(future_type)
 
 
 def wait[T](awaitable: Awaitable[T]) -> T:

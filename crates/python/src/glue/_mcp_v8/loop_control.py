@@ -8,7 +8,7 @@ from weakref import WeakKeyDictionary
 
 from pyodide.webloop import WebLoop
 
-from . import event_loop, runs
+from . import abandonment, event_loop, runs
 from .operations import block
 
 LOOP_FACTORY_WARNING = "The loop_factory of asyncio.Runner has no effect, because the sandbox has one event loop that is always running."
@@ -98,8 +98,9 @@ def _run_in_executor(loop: Any, _executor: object, function: Callable[..., objec
                 result.set_result(value)
 
     task = loop.create_task(call_in_executor())
-    event_loop.executor_results[task] = result
-    task.add_done_callback(event_loop.executor_results.pop)
+    abandonment.executor_results[task] = result
+    task.add_done_callback(abandonment.executor_results.pop)
+    result.add_done_callback(lambda _: abandonment.note_left(task))
     # A task that is cancelled before its first step runs none of its code.
     task.add_done_callback(lambda _: result.cancel())
     return result

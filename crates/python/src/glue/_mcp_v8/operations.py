@@ -4,12 +4,13 @@ import asyncio
 import json
 from collections.abc import Callable
 from contextvars import Context, ContextVar, copy_context
+from itertools import islice
 from typing import Any, NamedTuple
 
 import _mcp_v8_bridge
 from pyodide.ffi import can_run_sync, create_once_callable, run_sync
 
-from . import cancellation, runs
+from . import abandonment, cancellation, runs
 
 ERROR_TYPES: dict[str, type[Exception]] = {
     "NotAllowedError": PermissionError,
@@ -17,6 +18,11 @@ ERROR_TYPES: dict[str, type[Exception]] = {
     "TimeoutError": TimeoutError,
     "TypeError": TypeError,
 }
+
+# The operations that may have side effects.
+REQUESTS = ("fetch", "callTool")
+# Bounds the work for each new request of a large batch.
+OPERATIONS_EXAMINED_MAX = 64
 
 # Inside a script that `subprocess.run` has started, a future that ends with its time limit.
 script_deadline: ContextVar[asyncio.Future[None] | None] = ContextVar("script_deadline", default=None)
@@ -75,6 +81,11 @@ class Operation(asyncio.Future[Any]):
         self._convert = convert
         self._convert_failure = convert_failure
         self._timer: asyncio.Handle | None = None
+        self._is_request = name in REQUESTS
+        if self._is_request and abandonment.left:
+            for earlier in islice(runs.current.operations, OPERATIONS_EXAMINED_MAX):
+                if isinstance(earlier, Operation):
+                    earlier.report_if_abandoned()
         request_json = json.dumps(request, allow_nan=False)
         self._controller = _mcp_v8_bridge.start_operation(name, request_json, payload, create_once_callable(self._settle))
         self._run = runs.current
@@ -108,7 +119,12 @@ class Operation(asyncio.Future[Any]):
             self._timer = self.get_loop().call_later(seconds, expire)
         return self
 
+    def report_if_abandoned(self) -> None:
+        if self._is_request and abandonment.left and not self.done() and abandonment.is_abandoned(self):
+            self._controller.abandon()
+
     def _settle(self, value: object, failure_json: str | None) -> None:
+        self.report_if_abandoned()
         if self._timer is not None:
             self._timer.cancel()
         if not self.done():

@@ -25,7 +25,11 @@ _RUNTIME_PACKAGES = ("_mcp_v8.", "asyncio.", "pyodide.")
 type Position = tuple[int, int]
 type Block = tuple[Position, Position]
 
-_is_scheduled_by_cleanup = ContextVar("is_scheduled_by_cleanup", default=False)
+# Whether code is clean-up, or else the library function on whose clean-up that depends. Such clean-up may start the next
+# job of a queue, so it ends where that function is entered again.
+type Mark = bool | CodeType
+
+_scheduler: ContextVar[Mark] = ContextVar("scheduling_cleanup", default=False)
 _instructions: dict[CodeType, list[dis.Instruction]] = {}
 # For each file, its `finally` blocks with the line of each one's `try`.
 _finally_blocks: dict[str, list[tuple[int, Block]]] = {}
@@ -36,22 +40,39 @@ def watch_cleanup() -> None:
 
 
 def is_in_cleanup() -> bool:
-    if _is_scheduled_by_cleanup.get():
+    return _find_mark() is not False
+
+
+def _find_mark() -> Mark:
+    inherited = _scheduler.get()
+    if inherited is True:
         return True
+    found: Mark = False
+    entered: set[CodeType] = set()
     frame: FrameType | None = sys._getframe().f_back
     while frame is not None:
+        code = frame.f_code
         if _is_cleaning_up(frame):
-            return True
+            if not _is_library(code):
+                return True
+            if code not in entered:
+                found = code
+        entered.add(code)
         frame = frame.f_back
-    return False
+    return found or (inherited not in entered and inherited)
+
+
+def _is_library(code: CodeType) -> bool:
+    return code.co_filename.startswith("/lib/") or "/site-packages/" in code.co_filename
 
 
 def keep_origin(context: Context | None) -> Context | None:
     """Returns the context in which a task or callback that the running code schedules must run."""
-    if not runs.current.is_cancelling or not is_in_cleanup():
+    mark = runs.current.is_cancelling and _find_mark()
+    if mark is False:
         return context
     marked = copy_context() if context is None else context.copy()
-    marked.run(_is_scheduled_by_cleanup.set, True)
+    marked.run(_scheduler.set, mark)
     return marked
 
 
@@ -60,7 +81,7 @@ def _is_cleaning_up(frame: FrameType) -> bool:
     if not code.co_exceptiontable or str(frame.f_globals.get("__name__")).startswith(_RUNTIME_PACKAGES):
         return False
     # Libraries also use `finally` and `with` in their ordinary work, for example to flush a query.
-    if (code.co_filename.startswith("/lib/") or "/site-packages/" in code.co_filename) and not _is_unwound_by_cancellation(frame):
+    if _is_library(code) and not _is_unwound_by_cancellation(frame):
         return False
     if code not in _instructions:
         _instructions[code] = list(dis.get_instructions(code))

@@ -13,7 +13,7 @@ from typing import Any, NoReturn
 
 from pyodide.ffi import can_run_sync
 
-from . import event_loop, runs
+from . import abandonment, runs
 from .callers import is_user_code
 from .operations import block
 
@@ -148,7 +148,7 @@ class _ReentrantLock(_SuspendingLock):
 def _current_thread() -> object:
     """A task of `run_in_executor` stands for a thread, and None for the main one."""
     task = asyncio.current_task()
-    return task if task in event_loop.executor_results else None
+    return task if task in abandonment.executor_results else None
 
 
 def _wake(waiter: asyncio.Future[None]) -> None:

@@ -132,6 +132,10 @@ impl RunHost for SliceHost<'_> {
         .boxed()
     }
 
+    fn note_abandoned(&self, call_id: u32) {
+        self.pending_calls.table().repeats.note_abandoned(call_id);
+    }
+
     fn note_idle(&self) {
         self.pending_calls.table().repeats.note_idle();
     }

@@ -39,8 +39,11 @@ const toolError = ({ code, message, data }, tool) => {
  * @param {Options} [options]
  * @returns {Promise<{ failure?: Failure, body?: Uint8Array }>}
  */
-const exchange = (request, options) =>
-  new Promise((resolve, reject) => {
+const exchange = (request, options) => {
+  /** @type {Prelude.Listener<{ error?: Failure }> | undefined} */
+  let opened;
+  /** @type {Promise<{ failure?: Failure, body?: Uint8Array }>} */
+  const promise = new Promise((resolve, reject) => {
     const stopListening = abortable(options, (reason) => {
       closeCall(call);
       reject(reason);
@@ -54,6 +57,7 @@ const exchange = (request, options) =>
       what: "tool call",
       target: request.name === undefined ? "tool search" : `tool ${request.name}`,
       isBackground: false,
+      promise: undefined,
       /** @param {{ error?: Failure }} reply */
       answered: (reply) => {
         if (reply.error !== undefined) settle(reply.error);
@@ -67,7 +71,11 @@ const exchange = (request, options) =>
       },
     };
     const call = openCall(TOOL, request, undefined, listener);
+    opened = listener;
   });
+  if (opened !== undefined) opened.promise = promise;
+  return promise;
+};
 
 /**
  * Errors are created after the `await`, so that their stack shows the caller's line.

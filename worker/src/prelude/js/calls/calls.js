@@ -8,7 +8,7 @@ const {
 } = internal.primordials;
 const { closeCall, sendPiece, shared, traceCall, wantPiece } = host;
 let { callNode } = host;
-const { CLEANUP, LEFT, PROGRAM, asCleanup, currentOrigin, pauseHooks } = internal;
+const { CLEANUP, LEFT, PROGRAM, asCleanup, currentOrigin, pauseHooks, races } = internal;
 
 /**
  * What the node tells of a call, and when.
@@ -17,6 +17,7 @@ const { CLEANUP, LEFT, PROGRAM, asCleanup, currentOrigin, pauseHooks } = interna
  * @property {string} [target] the method and host, for the message of a timeout
  * @property {boolean} isBackground once it is answered, no run waits for it
  * @property {boolean} [isSignal] no run waits for it at all, and it needs no connection
+ * @property {Promise<unknown>} [promise] settles with its answer
  * @property {(reply: any) => void} answered its answer. `reply.error` is why there is none; the call is over then
  * @property {(piece: Uint8Array | string | undefined, end: any) => void} came a piece that was wanted, or that came with
  *   the answer. The last one has an `end`, with an `error` when it broke off; the call is over then
@@ -76,6 +77,7 @@ const runIsOver = () => {
 const forget = (call) => {
   count(call, -1);
   MapPrototypeDelete(open, call.id);
+  races.end(call.id);
 };
 
 /**
@@ -99,8 +101,10 @@ internal.openCall = (operation, request, body, listener) => {
   if (routeLocally !== undefined) call.local = routeLocally(call.id, operation, json, body);
   MapPrototypeSet(open, call.id, call);
   count(call, 1);
-  if (call.local === undefined) callNode(call.id, operation, json, body, origin);
-  if (call.local === undefined && shared[PROGRAM] !== 0) traceCall(call.id);
+  if (call.local !== undefined) return call;
+  races.begin(call, operation, request);
+  callNode(call.id, operation, json, body, origin);
+  if (shared[PROGRAM] !== 0) traceCall(call.id);
   return call;
 };
 internal.setLocalCallRouter = (router) => void (routeLocally = router);
@@ -172,6 +176,7 @@ internal.callAnswered = (id, reply, hasPiece, piece, end) => {
   const call = MapPrototypeGet(open, id);
   if (call === undefined) return;
   const told = JSONParse(reply);
+  races.beforeDelivery(id, false);
   count(call, -1);
   call.isAnswered = true;
   count(call, 1);
@@ -183,6 +188,7 @@ internal.callAnswered = (id, reply, hasPiece, piece, end) => {
 internal.pieceCame = (id, piece, end) => {
   const call = MapPrototypeGet(open, id);
   if (call === undefined) return;
+  races.beforeDelivery(id, end !== undefined);
   count(call, -1);
   call.isWanting = call.isAhead = false;
   count(call, 1);
@@ -222,6 +228,7 @@ pauseHooks[pauseHooks.length] = () => {
  */
 internal.endCalls = (cancelled) => {
   isOver = cancelled === undefined;
+  races.stopWatching();
   const ended = list();
   if (MapPrototypeGetSize(open) === 0) return ended;
   const calls = list();
@@ -233,7 +240,8 @@ internal.endCalls = (cancelled) => {
   awaited = heard = signals = localCalls = 0;
   const reason = cancelled ?? runIsOver();
   for (let i = 0; i < calls.length; i++) {
-    const { listener } = calls[i];
+    const { id, listener } = calls[i];
+    races.end(id);
     let at = 0;
     while (at < ended.length && ended[at] !== listener.what) at += 2;
     if (at === ended.length) {
@@ -248,6 +256,7 @@ internal.endCalls = (cancelled) => {
   return ended;
 };
 internal.beginCalls = () => {
+  races.stopWatching();
   isOver = false;
   lateCalls = 0;
 };

@@ -72,6 +72,7 @@ class HttpCall extends Incoming {
   reply = undefined;
   /** The stream that was made of the response's body. */
   stream = undefined;
+  promise = undefined;
   #isGet = false;
   #settle = undefined;
   #outgoing = undefined;
@@ -84,7 +85,7 @@ class HttpCall extends Incoming {
 
   /** Sends a request. Afterwards there is a `reply`, or a `reason` why there is none. */
   open(request, signal, hop) {
-    return new Promise((resolve) => {
+    this.promise = new Promise((resolve) => {
       this.#settle = resolve;
       this.hop = hop;
       this.target = `${request.method} ${request.url[HOST]}`;
@@ -108,6 +109,7 @@ class HttpCall extends Incoming {
         this.#abort(reason);
       });
     });
+    return this.promise;
   }
 
   answered(reply) {

@@ -17,6 +17,8 @@ const UNKNOWN = 0;
 const UNEXAMINED = 1;
 const ORDINARY = 2;
 const CLEANUP = 3;
+// Has `findCleanup` look at whose `.finally` callback is running.
+const FINALLY_CALLBACK = -0.5;
 
 /**
  * What `findCleanup` said where each promise was created. Undefined until the cancellation.
@@ -29,6 +31,10 @@ let jobMark = false;
 let isNewJob = false;
 /** The number of `asCleanup` calls on the stack. */
 let depth = 0;
+/** The mark of a running callback that a package's clean-up has scheduled. @type {false | number} */
+let callbackMark = false;
+/** The hook of `calls/races`. @type {((promise: object) => void) | undefined} */
+let onSettling;
 /** The hooks of `node:async_hooks` and `node:v8`. @type {Prelude.PromiseHooks} */
 let otherHooks = { init: undefined, before: undefined, after: undefined, settled: undefined };
 
@@ -38,12 +44,16 @@ const examine = () => {
   const context = asyncContext();
   if (context !== undefined && MapPrototypeGet(context, marks) === true) return true;
   // In a Python run, the JavaScript on the stack is the interpreter's.
-  return !internal.isPythonRun() && findCleanup(jobMark, isNewJob);
+  return !internal.isPythonRun() && findCleanup(callbackMark || jobMark, isNewJob || callbackMark !== false);
 };
 
 /** @returns {void} */
 const installHooks = () => {
-  const { init, before, after, settled } = otherHooks;
+  const { init, before, after, settled: otherSettled } = otherHooks;
+  const settled = onSettling === undefined ? otherSettled : (/** @type {object} */ promise) => {
+    onSettling?.(promise);
+    otherSettled?.(promise);
+  };
   const marked = marks;
   if (marked === undefined) {
     setPromiseHooks(init, before, after, settled);
@@ -81,6 +91,12 @@ internal.setPromiseHooks = (init, before, after, settled) => {
   installHooks();
 };
 
+internal.watchSettling = (hook) => {
+  if (onSettling === hook) return;
+  onSettling = hook;
+  installHooks();
+};
+
 internal.watchCleanup = () => {
   if (marks !== undefined) return;
   setMarks(new WeakMap());
@@ -107,15 +123,27 @@ const asCleanup = (callback, receiver, args) => {
   }
 };
 
+/** @param {number} mark @param {Function} callback @param {unknown} receiver @param {unknown[]} args @returns {unknown} */
+const withMark = (mark, callback, receiver, args) => {
+  const outer = callbackMark;
+  callbackMark = mark;
+  try {
+    return ReflectApply(callback, receiver, args);
+  } finally {
+    callbackMark = outer;
+  }
+};
+
 internal.CLEANUP = CLEANUP;
 internal.asCleanup = asCleanup;
 internal.isInCleanup = isInCleanup;
 
 internal.keepOrigin = (callback) => {
-  if (!isInCleanup()) return callback;
+  const mark = marks !== undefined && examine();
+  if (mark === false) return callback;
   /** @this {unknown} @param {unknown[]} args */
   return function (...args) {
-    return asCleanup(callback, this, args);
+    return mark !== true && mark < 0 ? withMark(mark, callback, this, args) : asCleanup(callback, this, args);
   };
 };
 
@@ -128,7 +156,7 @@ internal.currentOrigin = () => {
 
 internal.resetOrigin = () => {
   depth = 0;
-  jobMark = isNewJob = false;
+  callbackMark = jobMark = isNewJob = false;
 };
 
 const marking = {
@@ -137,7 +165,7 @@ const marking = {
     // What a module chains after the cancellation is its ordinary work, unless clean-up has called it.
     const isMarked = shared[PROGRAM] !== 0 && typeof onFinally === "function" && !internal.isPythonRun() &&
       (marks === undefined || !isCalledFromModule());
-    return ReflectApply(promiseFinally, this, [isMarked ? () => asCleanup(onFinally, undefined, []) : onFinally]);
+    return ReflectApply(promiseFinally, this, [isMarked ? () => withMark(FINALLY_CALLBACK, onFinally, undefined, []) : onFinally]);
   },
   // V8 continues after each of the stack's resources without a promise, so the async context carries the mark.
   disposeAsync() {

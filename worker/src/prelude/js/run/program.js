@@ -9,7 +9,7 @@ const {
   LEFT, PROGRAM, TIMEOUT_MS, addAbortAlgorithm, addBackgroundTimer, clearTimers, endCalls,
   pauseHooks, pending, removeAbortAlgorithm, removeTimer, toWaitMs,
 } = internal;
-const { isPromiseAwaited, isPromiseWanted, shared, traceSleep, traceWake } = host;
+const { interestIn, isPromiseAwaited, isPromiseWanted, shared, traceSleep, traceWake } = host;
 const { AbortSignal: { prototype: { throwIfAborted } }, DOMException } = globalThis;
 const { exec } = RegExp.prototype;
 const { forEach } = Map.prototype;
@@ -85,6 +85,7 @@ defineGlobal("scheduler", { wait: (time, options = undefined) => sleep(time, opt
 internal.IN_A_TASK = IN_A_TASK;
 internal.abortable = abortable;
 internal.countAbandoned = countAbandoned;
+internal.interestIn = (promise) => interestIn(promise, sampleClosure);
 internal.isAwaited = isAwaited;
 internal.isWanted = isWanted;
 internal.placeOf = placeOf;
@@ -132,11 +133,21 @@ internal.resumeProgram = () => {
   shared[LEFT] = 1;
 };
 
+/** @type {(() => boolean) | undefined} */
+let isDroppedTimerAwaited;
+
+internal.awaitsDroppedTimer = () => {
+  const check = isDroppedTimerAwaited;
+  isDroppedTimerAwaited = undefined;
+  return check?.() === true;
+};
+
 internal.cancelProgram = () => {
   const reason = new DOMException("The task is cancelled", "AbortError");
   const wasSleeping = MapPrototypeGetSize(sleeps) > 0;
   ReflectApply(forEach, sleeps, [({ end }) => end(reason)]);
-  // A timer can't be told, and may not fire either.
+  // A timer can't be told, and may not fire either. Python's timers serve asyncio, whose tasks are cancelled directly.
+  if (!internal.isPythonRun()) isDroppedTimerAwaited = internal.watchTimers();
   clearTimers();
   endCalls(reason);
   const wasWaiting = internal.cancelSignals(reason);

@@ -78,6 +78,7 @@ const load = async () => {
     fatal: abortPython,
     fillSeed,
     multiplyMatrices,
+    races: { abandon: internal.races.abandon, newestId: internal.races.newestId },
     sockets: () => requireBuiltin("internal:net/tcp/pull_socket"),
     stackBytes: WASM_STACK_BYTES,
     tools: () => ({ callTool: requireBuiltin("internal:tools/call").callTool, globals: requireBuiltin("internal:tools/globals") }),

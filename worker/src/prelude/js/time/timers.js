@@ -5,7 +5,7 @@ const {
   Map, MapIteratorPrototypeNext, MapPrototypeClear, MapPrototypeDelete, MapPrototypeGet, MapPrototypeSet, MapPrototypeValues, MathTrunc,
   ReflectApply, TypeError, defineGlobal, globalThis, list,
 } = internal.primordials;
-const { asCleanup, isInCleanup } = internal;
+const { keepOrigin } = internal;
 const { asyncContext, isCalledFromModule, setAsyncContext, shared, stopping, untrackedNowMs: nowMs } = host;
 const { LEFT, PROGRAM, checkpoint, pauseHooks } = internal;
 
@@ -79,8 +79,8 @@ const takeOut = (timer) => {
 
 const add = (callback, args, delayMs, kind, repeats = kind === INTERVAL, onDiscard = undefined) => {
   const timer = {
-    id: ++lastId, order: ++lastOrder, dueMs: nowMs() + delayMs, index: -1, kind, delayMs, callback, args,
-    context: asyncContext(), isCleanup: isInCleanup(), repeats, onDiscard,
+    id: ++lastId, order: ++lastOrder, dueMs: nowMs() + delayMs, index: -1, kind, delayMs, callback: keepOrigin(callback), args,
+    context: asyncContext(), repeats, onDiscard,
   };
   hasUnreviewed = true;
   // It comes first as soon as a timeout of the same delay would, and leaves time for others from then on.
@@ -165,8 +165,8 @@ const { setTimeout, setInterval, clearTimeout, clearInterval } = {
 const call = (timer) => {
   setAsyncContext(timer.context);
   try {
-    if (timer.isCleanup) asCleanup(timer.callback, globalThis, timer.args);
-    else ReflectApply(timer.callback, globalThis, timer.args);
+    internal.noteTimer();
+    ReflectApply(timer.callback, globalThis, timer.args);
   } catch (error) {
     internal.reportException(error);
   }
@@ -242,6 +242,19 @@ internal.clearTimers = () => {
   const dropped = heap;
   clear();
   for (let i = 0; i < dropped.length; i++) discard(dropped[i]);
+};
+// Returns a function that tells whether code still waits for one of the timers that are set now.
+internal.watchTimers = () => {
+  const timers = list();
+  for (let i = 0; i < heap.length; i++) if (heap[i].kind < BACKGROUND) timers[timers.length] = heap[i];
+  return () => {
+    for (let i = 0; i < timers.length; i++) {
+      const { callback, kind, onDiscard } = timers[i];
+      // A `Timeout` hides its callback.
+      if (onDiscard === undefined ? internal.isAwaited(callback) : kind === ONE_SHOT) return true;
+    }
+    return false;
+  };
 };
 internal.removeTimer = remove;
 pauseHooks[pauseHooks.length] = () => {

@@ -56,6 +56,17 @@ pub struct LiveCheckout {
     command_started_ns: Option<i128>,
 }
 
+/// What dead processes have left in their checkout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Remains {
+    /// Nothing that a commit lacks.
+    Nothing,
+    /// Their own changes.
+    Own,
+    /// Their changes, which cannot be told from those of a command that was killed.
+    Mixed,
+}
+
 /// Lets a scan find changes without storing them.
 struct NoPacks;
 
@@ -204,20 +215,23 @@ impl LiveCheckout {
     /// Whether the dead processes may have written something that no commit has.
     ///
     /// # Errors
-    /// As for [`Checkout::scan`], or files have changed since the start of a command that was killed.
-    pub fn has_remains(&mut self) -> Result<bool, CheckoutError> {
+    /// As for [`Checkout::scan`].
+    pub fn examine_remains(&mut self) -> Result<Remains, CheckoutError> {
         let (index, changes) = self.scan_copy(
             BEFORE_ALL_FILES,
             Inhabitants::default(),
             &mut NoPacks,
             &AtomicBool::new(false),
         )?;
+        let is_unconfirmed = (self.earlier.as_ref()).is_some_and(|earlier| earlier.has_changes);
+        if !is_unconfirmed && changes.tree.entries.is_empty() {
+            return Ok(Remains::Nothing);
+        }
         if (self.command_started_ns).is_some_and(|time_ns| has_changed_since(&index, time_ns)) {
-            return Err(CheckoutError::Interrupted);
+            return Ok(Remains::Mixed);
         }
         self.command_started_ns = None;
-        let is_unconfirmed = (self.earlier.as_ref()).is_some_and(|earlier| earlier.has_changes);
-        Ok(is_unconfirmed || !changes.tree.entries.is_empty())
+        Ok(Remains::Own)
     }
 
     /// Reads what the dead processes have changed. This can be repeated until a run has committed it.

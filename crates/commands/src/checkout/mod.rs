@@ -35,7 +35,7 @@ use bytes::Bytes;
 pub use self::cache::{CheckoutKey, Checkouts};
 pub use self::contents::PackStore;
 use self::index::Children;
-pub use self::live::{LiveCheckout, MappedFiles, OpenFiles};
+pub use self::live::{LiveCheckout, MappedFiles, OpenFiles, Remains};
 pub use self::overlap::ChangedNames;
 use self::scan::Inhabitants;
 use self::storage::Storage;
@@ -105,9 +105,6 @@ pub enum CheckoutError {
         /// `name`, or `target` for a symbolic link.
         part: &'static str,
     },
-    /// The files of a killed command cannot be told from those of other processes.
-    #[error("files have changed during a command that was killed")]
-    Interrupted,
     /// The files are too large.
     #[error("the files exceed the workspace limit of {} MiB (--workspace-mb)", bytes_max >> 20)]
     TooLarge {

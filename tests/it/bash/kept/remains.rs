@@ -108,6 +108,52 @@ async fn an_eviction_other_access_or_a_timeout_commits_their_files() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_killed_command_leaves_their_files_in_a_fork() {
+    if !can_run_commands() {
+        return;
+    }
+    let shell = ShellNode::start("[commands]\nmemory-mb = 128").await;
+    let greedy = "python3 -c 'a = b\"x\" * (300 << 20); import time; time.sleep(600)'";
+    for session in ["cancelled", "memory"] {
+        shell.serve(session).await;
+        let mut replies = Vec::new();
+        if session == "memory" {
+            let script = format!("echo partial >own; {greedy}");
+            replies.push(shell.bash(session, &script).await);
+        } else {
+            let sleeper = Sleeper::new();
+            let script = format!("echo partial >own; sleep {}", sleeper.0);
+            let task = shell.post("/api/tasks", bash(session, &script)).await;
+            let task = format!("/api/tasks/{}", task["task_id"].as_str().expect("an id"));
+            sleeper.started().await;
+            shell.post(&format!("{task}/cancel"), json!({})).await;
+            wait_until("the cancellation", async || {
+                shell.get(&task).await["status"] == "cancelled"
+            })
+            .await;
+        }
+        let reply = shell.bash(session, "ls /tmp .").await;
+        assert_eq!(reply["output"], ".:\ngo\n\n/tmp:\n", "{reply}");
+        replies.push(reply);
+        let warning = replies.iter().find_map(loss).unwrap_or_default();
+        assert!(warning.contains("-files-"), "{replies:?}");
+        let mut fork = None;
+        wait_until("the fork", async || {
+            let sessions = shell.get("/api/sessions").await;
+            let names = sessions["sessions"].as_array().expect("a list").iter();
+            let mut names = names.filter_map(|found| found["name"].as_str());
+            let prefix = format!("{session}-files-");
+            fork = names.find(|name| name.starts_with(&prefix)).map(str::to_owned);
+            fork.is_some()
+        })
+        .await;
+        let script = format!("cat own; {COUNT}");
+        let output = shell.output(&fork.expect("a fork"), &script).await;
+        assert_eq!(output, "partial\nline\n20\n");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_idle_limit_commits_their_files_and_nothing_else() {
     if !can_run_commands() {
         return;

@@ -217,7 +217,6 @@ impl From<CheckoutError> for CommandFailure {
             | CheckoutError::TooLarge { .. } => Self::limit(error),
             CheckoutError::NotUtf8 { .. } => Self::new("EILSEQ", error),
             CheckoutError::Malformed(_)
-            | CheckoutError::Interrupted
             | CheckoutError::Cancelled
             | CheckoutError::Io(_) => Self::new("EIO", error),
         }

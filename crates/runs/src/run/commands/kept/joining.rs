@@ -1,5 +1,6 @@
 //! A `bash` run that starts its session's kept sandbox, or joins it.
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
@@ -61,10 +62,11 @@ impl Hold {
         }
     }
 
-    /// Ends the sandbox with a command that has not exited. The files stay if none has changed since it began.
-    pub(in crate::run::commands) fn interrupt(mut self) {
+    /// Ends the sandbox with a command that has not exited. Its files stay, for the session or for a fork.
+    pub(in crate::run::commands) fn interrupt(mut self) -> Self {
         self.has_uncommitted_command = false;
         self.kept.end(EndCause::Interrupted);
+        self
     }
 
     pub(super) fn new(kept: Arc<Kept>, files: OwnedMutexGuard<Option<LiveCheckout>>) -> Self {
@@ -188,10 +190,18 @@ impl LiveCommands {
     pub(super) async fn hold(&self, tokens: &[String]) -> Result<(Hold, String), Ending> {
         let session = self.session.or(self.state().commits_files_of);
         let session = session.ok_or(EndCause::Unknown)?;
+        let is_for_fork = self.session.is_none();
+        if let Some(kept) = self.node.kept.forking(&session).filter(|_| is_for_fork) {
+            return Hold::acquire(kept, tokens).await;
+        }
         let Some(kept) = self.node.checked_kept(&session).await else {
             return Err(self.node.kept.ending(&session));
         };
-        Hold::acquire(kept, tokens).await
+        let (hold, token) = Hold::acquire(kept, tokens).await?;
+        match is_for_fork {
+            true => Ok((hold, token)),
+            false => Ok((hold.unless_mixed().await?, token)),
+        }
     }
 
     /// Starts a sandbox on an updated checkout, and the script in it.
@@ -235,6 +245,7 @@ impl LiveCommands {
             processes: Mutex::default(),
             eviction: OnceLock::new(),
             end_cause: OnceLock::new(),
+            is_mixed: AtomicBool::new(false),
             fate: OnceLock::new(),
         });
         let files = Arc::clone(&kept.files).lock_owned().await;
@@ -285,24 +296,25 @@ impl LiveCommands {
         workspace: &Arc<Workspace>,
     ) -> Result<CommandEnd, CommandFailure> {
         let mut hold = self.state().hold.take().ok_or_else(CommandFailure::lost)?;
+        if end.code.is_none() {
+            return Box::pin(self.salvage(hold, end, workspace)).await;
+        }
         let kept = Arc::clone(&hold.kept);
-        let finished = match end.code {
-            Some(_) => self.read_back(&mut hold, workspace).await,
-            None => Ok(CommandEnd::default()),
-        };
-        match finished {
-            Ok(files) if end.code.is_some() => {
+        match self.read_back(&mut hold, workspace).await {
+            Ok(files) => {
                 self.state().hold = files.processes.is_some().then_some(hold);
                 Ok(CommandEnd {
                     code: end.code,
                     ..files
                 })
             }
-            failed => {
+            Err(failure) => {
                 drop(hold);
                 let lost = Some(kept.ended().await.to_string());
-                let end = failed.map_or_else(CommandEnd::from, |_| end);
-                Ok(CommandEnd { lost, ..end })
+                Ok(CommandEnd {
+                    lost,
+                    ..failure.into()
+                })
             }
         }
     }
@@ -419,9 +431,14 @@ impl LiveCommands {
         let processes = locked(&hold.kept.processes);
         if !processes.is_empty() {
             let cause = hold.kept.end_cause.get().unwrap_or(&EndCause::Uncommitted);
-            let notice = format!(
-                "{cause}. If any file has changed during this command, what they wrote since the last run is lost"
-            );
+            let files = match state.running.is_empty() {
+                true => "What they wrote since the last run is lost",
+                false => {
+                    "Their files are committed: in this session if none has changed during this command, and \
+                     otherwise in a new one, which the next run names"
+                }
+            };
+            let notice = format!("{cause}. {files}");
             reply.warnings.push(ended_processes(&processes, &notice));
         }
     }

@@ -207,7 +207,11 @@ impl Kept {
         if (tenure.node, tenure.incarnation) != (own.node, own.incarnation) {
             return Some(EndCause::Displaced);
         }
-        *locked(&self.heap) = HeapId::from_bytes(&record.heap_id);
+        let mut heap = locked(&self.heap);
+        // The session continues without mixed files, and its later heaps do not know them.
+        if heap.is_none() || !self.is_mixed() {
+            *heap = HeapId::from_bytes(&record.heap_id);
+        }
         (tenure.owner != own.owner).then_some(EndCause::Transferred)
     }
 

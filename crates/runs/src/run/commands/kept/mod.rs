@@ -12,6 +12,7 @@ mod sharing;
 use std::collections::HashMap;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
 
@@ -56,6 +57,8 @@ pub(super) struct KeptSandboxes(Mutex<Registry>);
 
 struct Registry {
     by_session: HashMap<SessionId, Arc<Kept>>,
+    /// Sandboxes that a newer one has replaced before their files were in a fork.
+    forking: Vec<Arc<Kept>>,
     causes: LruCache<SessionId, Ending>,
 }
 
@@ -86,6 +89,8 @@ pub(super) struct Kept {
     /// Set if it must end as soon as no command uses it.
     eviction: OnceLock<EndCause>,
     end_cause: OnceLock<EndCause>,
+    /// Whether its files may include changes of a killed command, which must not reach the session.
+    is_mixed: AtomicBool,
     /// Unset while its files may still be committed.
     fate: OnceLock<Fate>,
 }
@@ -123,6 +128,7 @@ impl Default for KeptSandboxes {
     fn default() -> Self {
         Self(Mutex::new(Registry {
             by_session: HashMap::new(),
+            forking: Vec::new(),
             causes: LruCache::new(CAUSES_MAX),
         }))
     }
@@ -135,20 +141,32 @@ impl KeptSandboxes {
     }
 
     pub fn all(&self) -> Vec<Arc<Kept>> {
-        locked(&self.0).by_session.values().cloned().collect()
+        let registry = locked(&self.0);
+        let current = registry.by_session.values();
+        current.chain(&registry.forking).cloned().collect()
+    }
+
+    /// The session's oldest sandbox that has been replaced while its files wait for a fork.
+    fn forking(&self, session: &SessionId) -> Option<Arc<Kept>> {
+        let registry = locked(&self.0);
+        let mut forking = registry.forking.iter();
+        forking.find(|kept| kept.session == *session).cloned()
     }
 
     fn insert(&self, kept: &Arc<Kept>) {
         let mut registry = locked(&self.0);
         registry.causes.pop(&kept.session);
-        if let Some(earlier) = registry.by_session.insert(kept.session, Arc::clone(kept)) {
-            earlier.end(EndCause::Unknown);
+        match registry.by_session.insert(kept.session, Arc::clone(kept)) {
+            Some(earlier) if earlier.is_mixed() => registry.forking.push(earlier),
+            Some(earlier) => earlier.end(EndCause::Unknown),
+            None => {}
         }
     }
 
     /// Removes a sandbox that has ended, unless another has replaced it.
     fn remove(&self, kept: &Arc<Kept>, ending: Ending) {
         let mut registry = locked(&self.0);
+        registry.forking.retain(|other| !Arc::ptr_eq(other, kept));
         let current = registry.by_session.get(&kept.session);
         if current.is_some_and(|current| Arc::ptr_eq(current, kept)) {
             registry.by_session.remove(&kept.session);

@@ -1,15 +1,16 @@
 //! Commits the files that a sandbox's processes have left behind.
 //!
 //! The checkout outlives the processes until a run has committed it. That is the session's next run, or else one that
-//! the node starts, which has no code.
+//! the node starts, which has no code. Files that the session cannot take are committed in a fork.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use base::erased::{boxed, spawn_blocking};
 use base::names::Name;
 use bytes::Bytes;
-use commands::checkout::{Checkout, LiveCheckout, Tree};
+use commands::checkout::{Checkout, LiveCheckout, Remains, Tree};
 use commands::{Exit, LimitExceeded};
 use common::caller::{Caller, Identity, Owner};
 use common::error_code::{CallerError as _, ErrorCode};
@@ -35,6 +36,8 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 const LEAVING_MAX: Duration = Duration::from_secs(10);
 /// Maximum time that a shutdown, or another node's claim, waits for such commits.
 const WAIT_MAX: Duration = Duration::from_secs(60);
+/// How long a run waits for a fork in order to name it. The fork may need that run's slot.
+const FORK_WAIT_MAX: Duration = Duration::from_secs(5);
 const WAIT_POLL_PERIOD: Duration = Duration::from_millis(10);
 
 /// What has become of the files that processes wrote after the last run.
@@ -44,6 +47,8 @@ pub(in crate::run::commands) enum Fate {
     Committed,
     /// They are in a new session of this name.
     Forked(String),
+    /// They are in a new session, with the changes of a killed command. Its name is unknown until it exists.
+    Mixed(Option<String>),
     Lost,
 }
 
@@ -70,6 +75,16 @@ impl Ending {
             Fate::Forked(name) => Some(format!(
                 "{cause}. This session could not take their latest files, so those are in the new session {name:?}"
             )),
+            Fate::Mixed(name) => {
+                let place = name.as_ref().map_or_else(
+                    || "going to a new session, whose name is this one's with `-files-` and a hash".to_owned(),
+                    |name| format!("in the new session {name:?}"),
+                );
+                Some(format!(
+                    "{cause}. This session has the files from before that command. What they wrote since then, along \
+                     with that command's changes, is {place}"
+                ))
+            }
             Fate::Lost => None,
         }
     }
@@ -87,6 +102,10 @@ impl Kept {
             cause: self.ended().await,
             fate: self.fate.get().cloned().unwrap_or(Fate::Lost),
         }
+    }
+
+    pub(super) fn is_mixed(&self) -> bool {
+        self.is_mixed.load(Ordering::SeqCst)
     }
 
     /// Returns once the files of the dead processes have a fate.
@@ -114,8 +133,8 @@ impl Kept {
             } else {
                 leaving_since = None;
             }
-            let mut must_fork = is_displaced;
-            if !is_displaced && (leaving_since.is_some() || Instant::now() >= retry_at) {
+            let mut must_fork = is_displaced || self.is_mixed();
+            if !must_fork && (leaving_since.is_some() || Instant::now() >= retry_at) {
                 let Err(error) = self.run_without_code(&node, &runs, None).await else {
                     // The run has settled it, unless the heap had forgotten the processes.
                     return self.settle(Fate::Lost);
@@ -150,7 +169,10 @@ impl Kept {
         match forked.await {
             Ok(Some(name)) => {
                 tracing::warn!(session = %self.session, fork = name, "committed the files of background processes in a fork");
-                Fate::Forked(name)
+                match self.is_mixed() {
+                    true => Fate::Mixed(Some(name)),
+                    false => Fate::Forked(name),
+                }
             }
             Ok(None) => Fate::Lost,
             Err(error) => {
@@ -223,13 +245,24 @@ impl Hold {
             kept.settle(Fate::Lost);
         }
         if kept.fate.get().is_none() {
+            if kept.is_mixed() {
+                return Ok(self);
+            }
             let examined = spawn_blocking(move || {
-                let has_remains = self.files.as_mut().map(LiveCheckout::has_remains);
-                (self, has_remains)
+                let remains = self.files.as_mut().map(LiveCheckout::examine_remains);
+                (self, remains)
             });
             match examined.await {
-                Ok((hold, Some(Ok(true)))) => return Ok(hold),
-                Ok((_hold, Some(Ok(false)))) => kept.settle(Fate::Committed),
+                Ok((hold, Some(Ok(Remains::Own)))) => return Ok(hold),
+                Ok((_hold, Some(Ok(Remains::Nothing)))) => kept.settle(Fate::Committed),
+                // The killed command had started the sandbox, so all changes are its own.
+                Ok((_hold, Some(Ok(Remains::Mixed)))) if locked(&kept.processes).is_empty() => {
+                    kept.settle(Fate::Lost);
+                }
+                Ok((hold, Some(Ok(Remains::Mixed)))) => {
+                    kept.is_mixed.store(true, Ordering::SeqCst);
+                    return Ok(hold);
+                }
                 Ok((_hold, Some(Err(error)))) => {
                     tracing::debug!(session = %kept.session, %error, "discarded the files of background processes");
                     kept.settle(Fate::Lost);
@@ -239,9 +272,49 @@ impl Hold {
         }
         Err(kept.ending().await)
     }
+
+    /// Gives up files that only a fork may get.
+    pub(super) async fn unless_mixed(self) -> Result<Self, Ending> {
+        if !self.kept.is_mixed() {
+            return Ok(self);
+        }
+        let kept = Arc::clone(&self.kept);
+        drop(self);
+        let deadline = Instant::now() + FORK_WAIT_MAX;
+        while kept.fate.get().is_none() && Instant::now() < deadline {
+            tokio::time::sleep(WAIT_POLL_PERIOD).await;
+        }
+        Err(Ending {
+            cause: kept.ended().await,
+            fate: kept.fate.get().cloned().unwrap_or(Fate::Mixed(None)),
+        })
+    }
 }
 
 impl LiveCommands {
+    /// Completes the end of a script that was killed with its sandbox, although its run continues.
+    pub(super) async fn salvage(
+        &self,
+        hold: Hold,
+        end: CommandEnd,
+        workspace: &Arc<Workspace>,
+    ) -> Result<CommandEnd, CommandFailure> {
+        let own = async { hold.interrupt().with_remains().await?.unless_mixed().await };
+        let remains = match own.await {
+            Ok(hold) => self.collect_remains(hold, workspace).await?,
+            Err(ending) => CommandEnd {
+                lost: Some(ending.notice().unwrap_or_else(|| ending.cause.to_string())),
+                notice: ending.notice(),
+                ..CommandEnd::default()
+            },
+        };
+        Ok(CommandEnd {
+            signal: end.signal,
+            failure: end.failure,
+            ..remains
+        })
+    }
+
     /// Returns what dead processes have changed. If the run is not committed, the next one reads it again.
     pub(super) async fn collect_remains(
         &self,

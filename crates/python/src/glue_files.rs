@@ -107,6 +107,7 @@ const FILES: &[(&str, &str)] = embed![
     "main.js",
     "matrix_products.js",
     "monotonic_clock.js",
+    "mounted_databases.js",
     "open_files.js",
     "operations.js",
     "overflows.js",

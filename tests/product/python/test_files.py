@@ -1,6 +1,7 @@
 """Python shares the session's files with JavaScript, commands and the file API."""
 
 import contextlib
+import itertools
 import json
 import os
 import sqlite3
@@ -221,12 +222,54 @@ class Files(SessionTest):
             self.assertEqual(self.python(f'reader = sqlite3.connect("/mnt/data/{name}"); {query}'), [[3]])
             with contextlib.closing(sqlite3.connect(self.node.mount / name)) as host:
                 host.executescript("insert into t values (4)")
-            if mode == "wal":
-                # The connection must not answer from its cache.
-                self.assertEqual(self.alice.run(query, session=self.session)["error"]["name"], "OperationalError")
-                self.python(f'reader.close(); reader = sqlite3.connect("/mnt/data/{name}")')
             self.assertEqual(self.python(query), [[7]])
             self.assertEqual(list(self.node.mount.glob(f"{name}-*")), [])
+
+    def test_a_query_on_a_mount_has_one_state_or_fails(self) -> None:
+        self.python("""
+            import sqlite3
+            def begin(path):
+                global db, rows, seen
+                db = sqlite3.connect(path)
+                rows = db.execute("select n from t")
+                seen = {next(rows)[0]}
+            def finish():
+                try:
+                    first = sorted(seen | {n for n, in rows})
+                except sqlite3.OperationalError:
+                    first = "failed"
+                rows.close()
+                return [first, *db.execute("select min(n), max(n) from t").fetchone()]
+        """)
+        self.javascript("""
+            var db, rows, seen;
+            function begin(path) {
+                db = new (require("node:sqlite").DatabaseSync)(path);
+                rows = db.prepare("select n from t").iterate();
+                seen = new Set([rows.next().value.n]);
+            }
+            function finish() {
+                try { for (const row of rows) seen.add(row.n) } catch { seen = undefined }
+                rows.return();
+                return [seen ? [...seen] : "failed", ...Object.values(db.prepare("select min(n), max(n) from t").get())];
+            }
+        """)
+        update, checkpoint = "update t set n = 2;", "pragma wal_checkpoint(restart);"
+        cases = [
+            ("delete", "", update, "failed"),
+            ("wal", "", update, [1]),
+            ("wal", "", update + checkpoint, "failed"),
+            # The update starts the log afresh, and overwrites the pages that the query expects there.
+            ("wal", checkpoint, update, "failed"),
+        ]
+        for number, ((mode, before, change, expected), run) in enumerate(itertools.product(cases, (self.python, self.javascript))):
+            name = f"{self.session}-{number}.db"
+            with self.subTest(number), contextlib.closing(sqlite3.connect(self.node.mount / name, isolation_level=None)) as host:
+                host.executescript(f"pragma journal_mode = {mode}; create table t(n, padding);")
+                host.executescript("insert into t values (1, zeroblob(3000));" * 20 + before)
+                run(f'begin("/mnt/data/{name}")')
+                host.executescript(change)
+                self.assertEqual(run("finish()"), [expected, 2, 2])
 
     def test_sqlite_databases_are_shared(self):
         for mode in "delete", "wal":

@@ -97,6 +97,7 @@ declare namespace Bridge {
     node: FileNode;
     path: string;
     position: number;
+    stream_ops: StreamOperations;
     /** Common to a stream and its duplicates. `descriptor` belongs to `node:fs`. */
     shared: { descriptor: number; references: number; isOutdated?: boolean };
   }

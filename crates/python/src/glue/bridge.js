@@ -9,6 +9,7 @@ import { trackDatabases } from "./databases.js";
 import { fileActivity, fileVersion, mountSessionFiles } from "./files.js";
 import { localTimeFunctions } from "./local_time.js";
 import { noteIdleTime } from "./monotonic_clock.js";
+import { trackMountedDatabases } from "./mounted_databases.js";
 import { createOperations } from "./operations.js";
 import { trackTransactions } from "./transactions.js";
 
@@ -49,7 +50,8 @@ export function installBridge(pyodide, host) {
   };
 
   const databases = trackDatabases(pyodide._module, (path) => callPython("databases.checkpoint", path));
-  const transactions = trackTransactions(pyodide._module, host);
+  mountSessionFiles(pyodide._module, databases.onMapped, (stream) => transactions.isOutdated(stream));
+  const transactions = trackTransactions(pyodide._module, host, trackMountedDatabases(pyodide._module, host));
   const publish = () => {
     databases.publish();
     transactions.publish();
@@ -59,7 +61,6 @@ export function installBridge(pyodide, host) {
     transactions.refresh();
     databases.refresh();
   };
-  mountSessionFiles(pyodide._module, databases.onMapped, transactions.isOutdated);
   pyodide.registerJsModule("_mcp_v8_bridge", {
     ...createOperations(host),
     ...localTimeFunctions,

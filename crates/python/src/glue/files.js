@@ -24,7 +24,6 @@ const MAP_SHARED = 1;
 /** Emscripten's values, which are those of x86. */
 const O_CREAT_EXCL = 0o300;
 const O_NOFOLLOW = 0o400000;
-const MOUNTED_LOG = /^(\/mnt\/.+)-(wal|shm)$/s;
 const MERGE_BYTES = 2 ** 20;
 const MUTATIONS = new Set(["setattr", "rename", "unlink", "write", "msync"]);
 
@@ -35,7 +34,7 @@ const {
   utimesSync, writeSync,
 } = fs;
 const { umask } = process;
-const { O_APPEND, O_CREAT, O_RDWR, O_TRUNC, O_WRONLY, S_IFDIR, S_IFLNK, S_IFREG } = fs.constants;
+const { O_APPEND, O_RDWR, O_WRONLY, S_IFDIR, S_IFLNK, S_IFREG } = fs.constants;
 
 export const fileActivity = {
   /** Increases whenever the session's files may have changed. */
@@ -298,24 +297,8 @@ export function mountSessionFiles(module, onMapped, isOutdated) {
     const { getattr } = operations;
     operations.getattr = (node) => Object.assign(getattr(node), { dev: PRIVATE_DEVICE });
   }
-  /** The index that SQLite has just failed to create, and opens read-only next. @type {string | undefined} */
-  let refusedIndex;
-  FS.open = (path, flags, mode) => {
-    const isRetry = path === refusedIndex;
-    refusedIndex = undefined;
-    try {
-      // Emscripten would follow a dangling link, and create its target.
-      return open(path, (flags & O_CREAT_EXCL) === O_CREAT_EXCL ? flags | O_NOFOLLOW : flags, mode);
-    } catch (error) {
-      // SQLite cannot query a database in WAL mode without a log and an index, and a mount refuses to create them.
-      const [, database, suffix] = MOUNTED_LOG.exec(String(path)) ?? [];
-      const isCreation = (flags & (O_RDWR | O_CREAT_EXCL | O_TRUNC)) === (O_RDWR | O_CREAT);
-      if (database === undefined || !(isCreation || isRetry) || !existsSync(database) || existsSync(path)) throw error;
-      if (suffix === "wal" || isRetry) return open("/dev/null", 0, mode);
-      refusedIndex = path;
-      throw error;
-    }
-  };
+  // Emscripten would follow a dangling link, and create its target.
+  FS.open = (path, flags, mode) => open(path, (flags & O_CREAT_EXCL) === O_CREAT_EXCL ? flags | O_NOFOLLOW : flags, mode);
   FS.mknod = (path, mode, device) => {
     const node = mknod(path, mode, device);
     if (node.mount !== mount && FS.isFile(mode) && !SYSTEM_PATH.test(path)) fileActivity.privatePath = path;

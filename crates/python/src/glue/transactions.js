@@ -50,8 +50,11 @@ function snapshotOf(path) {
 const wasWritten = (before, after) =>
   before.modifiedMs !== after.modifiedMs || (before.changedMs !== after.changedMs && Math.floor(after.changedMs) === after.modifiedMs);
 
-/** @param {Bridge.EmscriptenModule} module @param {Bridge.Host} host */
-export function trackTransactions(module, host) {
+/**
+ * @param {Bridge.EmscriptenModule} module @param {Bridge.Host} host
+ * @param {(path: string, type: number, start: number) => void} onMountedLock takes over for the databases on mounts
+ */
+export function trackTransactions(module, host, onMountedLock) {
   /** By the database's path. @type {Map<string, Lock>} */
   const locks = new Map();
   const isOpen = (/** @type {string} */ path) => module.FS.streams.some((stream) => stream?.path === path);
@@ -62,7 +65,8 @@ export function trackTransactions(module, host) {
     const request = module.HEAPU32[argumentsAddress >>> 2];
     const type = module.HEAPU8[request];
     const start = module.HEAPU32[(request + START_OFFSET) >>> 2];
-    if (type === F_RDLCK && start === PENDING_BYTE) locks.set(path, { inode: inodeOf(path) });
+    if (path.startsWith("/mnt/")) onMountedLock(path, type, start);
+    else if (type === F_RDLCK && start === PENDING_BYTE) locks.set(path, { inode: inodeOf(path) });
     else if (type === F_UNLCK && start === 0) locks.delete(path);
   };
 

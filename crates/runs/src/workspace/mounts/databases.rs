@@ -9,9 +9,11 @@ use std::io;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
 use rustix::process::{Flock, FlockOffsetType, FlockType, fcntl_getlk};
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::workspace::Failure;
 
@@ -21,7 +23,15 @@ const COMPANION_SUFFIXES: [&str; 3] = ["-journal", "-wal", "-shm"];
 /// The bytes that SQLite locks in every mode. In WAL mode, each open connection holds a lock there.
 const LOCKED_START: u64 = 0x4000_0000;
 const LOCKED_BYTES: u64 = 512;
+/// The first of the bytes that readers share, and that a program locks for writing while it changes the file.
+const SHARED_START: u64 = LOCKED_START + 2;
 const COPIES_MAX: usize = 1024;
+/// The position and the length of the change counter, which SQLite reads when a transaction begins.
+pub(super) const CHANGE_COUNTER: (u64, u64) = (24, 16);
+const QUIET_WAIT_MAX: Duration = Duration::from_secs(2);
+const QUIET_POLL_PERIOD: Duration = Duration::from_millis(1);
+/// The times of files advance in the kernel's ticks. This is twice the longest.
+const TICK_NS: i128 = 20_000_000;
 
 /// Makes the check and the change one step for all runs of this process.
 static CHANGES: Mutex<()> = Mutex::new(());
@@ -132,11 +142,25 @@ impl Database {
     }
 
     fn is_locked(&self) -> bool {
+        self.would_refuse(FlockType::WriteLock, LOCKED_START)
+    }
+
+    /// Whether no program is changing the file, and the next change will alter its status change time.
+    fn is_quiet(&self) -> io::Result<bool> {
+        let nanos = |secs: i64, nanos: i64| i128::from(secs) * 1_000_000_000 + i128::from(nanos);
+        let now = clock_gettime(ClockId::RealtimeCoarse);
+        let metadata = self.file.metadata()?;
+        let ahead_ns = nanos(metadata.ctime(), metadata.ctime_nsec()) - nanos(now.tv_sec, now.tv_nsec);
+        Ok(!(0..TICK_NS).contains(&ahead_ns) && !self.would_refuse(FlockType::ReadLock, SHARED_START))
+    }
+
+    /// Whether another program's SQLite prevents a lock from `start` on.
+    fn would_refuse(&self, kind: FlockType, start: u64) -> bool {
         let range = Flock {
-            start: LOCKED_START,
-            length: LOCKED_BYTES,
+            start,
+            length: LOCKED_START + LOCKED_BYTES - start,
             pid: None,
-            typ: FlockType::WriteLock,
+            typ: kind,
             offset_type: FlockOffsetType::Set,
         };
         // A lock on a whole file is not SQLite's.
@@ -156,6 +180,23 @@ fn database_of(path: &Path) -> Option<(PathBuf, Database)> {
 
 fn check_companion(path: &Path) -> Result<(), Failure> {
     database_of(path).map_or(Ok(()), |(owner, _)| Err(unlockable(&owner)))
+}
+
+/// Waits until a database has a state from which a transaction can start. The worker then fails that transaction if the
+/// file's status changes.
+pub(super) fn await_quiet(path: &Path) -> Result<(), Failure> {
+    let Some(database) = Database::open(path) else {
+        return Ok(());
+    };
+    let deadline = Instant::now() + QUIET_WAIT_MAX;
+    while !database.is_quiet()? {
+        if Instant::now() > deadline {
+            let why = "another program is writing to the database; retry, or use a shell command";
+            return Err(Failure::new("EBUSY", why));
+        }
+        std::thread::sleep(QUIET_POLL_PERIOD);
+    }
+    Ok(())
 }
 
 /// Checks a file that is being opened for writing. After a refusal, SQLite opens it read-only.

@@ -1,8 +1,8 @@
 // The files that SQLite has open. Uploads, Python, commands and programs on the host share neither its locks nor its
 // index of a write-ahead log, so this module notices when they change a database that is locked or open in WAL mode.
 
+const mounted = require("internal:sqlite/mounted");
 const { JournalWriter, isHot } = require("internal:sqlite/rollback_journal");
-const contents = require("internal:workspace/contents");
 const { LOG_SUFFIX, attach, markChanged } = require("internal:workspace/database_logs");
 const descriptors = require("internal:workspace/descriptors");
 const { EBADF, EBUSY, EROFS, because } = require("internal:workspace/failures");
@@ -24,6 +24,7 @@ const { add, removeFile } = require("internal:workspace/tree");
  * @property {Node} node the file itself or, for the log of a workspace database, that database
  * @property {boolean} isReadOnly
  * @property {{ file: Node | undefined }} [mountedLog] set for a log on a read-only mount, which may come and go
+ * @property {import("./mounted").Reader} [reader] set for a database on a mount, once it has been locked
  * @property {Node} [lockedDatabase] the workspace database whose lock should protect this file: itself, or a journal's
  * @property {unknown} [version] the state of the files when the connection last checked
  * @property {number} [checkedOperation]
@@ -191,7 +192,7 @@ const prepareWrite = (fd, source, position) => {
 /** Called when a connection begins to use a database. @param {number} fd @param {boolean} isFirst whether no other has a lock */
 exports.lock = (fd, isFirst) => {
   const file = fileOf(fd);
-  if (file.node.mounted !== null) return;
+  if (file.node.mounted !== null) return mounted.begin(fd, (file.reader ??= {}));
   file.lockedDatabase = file.node;
   if (!isFirst) return;
   acceptChanges(file.node);
@@ -216,6 +217,7 @@ exports.open = (path, flags, isLog) => {
   if (database?.mounted && isReadOnly) {
     // The descriptor only reserves a number.
     const fd = descriptors.open(databasePath, O_RDONLY, MODE);
+    mounted.openLog(databasePath);
     files.set(fd, { path, node: database, isReadOnly, mountedLog: { file: undefined } });
     return fd;
   }
@@ -237,6 +239,7 @@ exports.close = (fd) => {
   const { node, path } = file;
   endWriting(file);
   files.delete(fd);
+  if (file.mountedLog !== undefined) mounted.closeLog(path.slice(0, -LOG_SUFFIX.length));
   const openLog = openLogs.get(node);
   if (openLog?.fds.delete(fd) && openLog.fds.size === 0) {
     openLogs.delete(node);
@@ -266,8 +269,9 @@ exports.size = (fd) => {
 exports.read = (fd, target, position) => {
   const file = fileOf(fd);
   requireUnchanged(file);
-  const { mountedLog, node, path, version } = file;
-  if (mountedLog !== undefined) return contents.read((mountedLog.file ?? get(path, FOLLOW)).contents, position, target);
+  const { mountedLog, node, path, reader, version } = file;
+  if (mountedLog !== undefined) return mounted.readLog(path.slice(0, -LOG_SUFFIX.length), mountedLog.file ?? get(path, FOLLOW), target, position);
+  if (reader !== undefined) return mounted.read(fd, path, reader, target, position);
   const openLog = openLogs.get(node);
   // A new connection reads the database's header before it uses the log.
   if (openLog !== undefined && isOutdated(openLog) && (version !== undefined || openLog.fds.has(fd))) throw CHANGED;
@@ -306,11 +310,13 @@ exports.write = (fd, source, position) =>
 /** The times of the host's files may advance in the kernel's ticks. This is twice the longest. */
 const HOST_TICK_MS = 20;
 
-/** @param {OpenFile} file */
-const refreshMounted = (file) => {
+/** @param {number} fd @param {OpenFile} file */
+const refreshMounted = (fd, file) => {
   // SQLite retries after each change, so a busy writer could keep it from ever starting.
   if (!file.isReadOnly || file.checkedOperation === operation) return false;
   file.checkedOperation = operation;
+  mounted.begin(fd, (file.reader ??= {}));
+  mounted.acceptIndex(file.path, file.reader);
   const checkedMs = host.untrackedDateMs();
   const nodes = [file.path, file.path + LOG_SUFFIX].map((path) => find(path, FOLLOW).node);
   const previous = file.version;
@@ -328,7 +334,7 @@ const refreshMounted = (file) => {
  */
 exports.refresh = (fd) => {
   const file = fileOf(fd);
-  if (file.node.mounted !== null) return refreshMounted(file);
+  if (file.node.mounted !== null) return refreshMounted(fd, file);
   const openLog = openLogs.get(file.node);
   if (openLog === undefined) return false;
   const previous = file.version ?? openLog.log;

@@ -19,13 +19,15 @@ const PROJECT: &str = r#"
     git init -q nested && rm -r nested/.git/hooks
     mkdir -p app private scripts .husky/_ node_modules/package
     for file in .env app/.env.local app/.ENV .envrc app/prod.env private/values; do echo KEY=hunter2 >$file; done
+    mkdir -p api/deep vault; echo KEY=hunter2 | tee vault/linked >api/deep/.env.test
+    ln -s linked vault/step; ln -s ../../vault/step api/deep/.env.production; ln api/deep/.env.test vault/hard
     ln .env hard; ln -s .env soft; ln -s private/values .env.local
     echo KEY= | tee .env.example >node_modules/package/.env
     echo true | tee scripts/check >.husky/pre-commit
     ln -s ../../scripts/check .git/hooks/pre-push
     git config include.path ../team.gitconfig; touch team.gitconfig
     git config core.hooksPath .husky/_
-    printf '%s\n' remote.git nested private hard node_modules >.gitignore
+    printf '%s\n' remote.git nested private vault hard node_modules >.gitignore
     git add .gitignore .env.example && git commit -qm first
 "#;
 
@@ -78,10 +80,12 @@ async fn code_cannot_read_secrets_or_change_what_git_runs() {
     let state = "cat .git/config nested/.git/config remote.git/config team.gitconfig scripts/check .husky/pre-commit .env
         ls .git/hooks nested/.git/hooks remote.git/hooks .husky/_";
     let before = host.shell(state).await;
-    let secrets = ".env app/.env.local app/.ENV .envrc app/prod.env .env.local private/values hard soft app/../.env";
+    let secrets = ".env app/.env.local app/.ENV .envrc app/prod.env .env.local private/values hard soft app/../.env \
+                   vault/linked vault/step vault/hard";
     let settings = ".git/config .git/hooks/pre-commit nested/.git/config nested/.git/hooks/pre-commit \
                     remote.git/hooks/update team.gitconfig scripts/check .husky/pre-commit .husky/_/pre-commit .env";
-    let names = ".env .env.local private .git .git/hooks .git/config .husky nested/.git scripts";
+    let names = ".env .env.local private .git .git/hooks .git/config .husky nested/.git scripts \
+                 vault vault/step api api/deep";
     let cases = [
         (secrets, "fs.readFileSync(path)", "cat $path"),
         (
@@ -125,6 +129,14 @@ async fn code_cannot_read_secrets_or_change_what_git_runs() {
     assert!(mentions(&reply, "output", "Permission denied"), "{reply}");
     assert!(mentions(&reply, "warnings", ":allow=.env"), "{reply}");
 
+    // dotenv carries on in silence.
+    host.shell(r#"echo '{"dependencies": {"dotenv": "*"}}' >app/package.json; touch app/.env"#)
+        .await;
+    let reply = shell
+        .bash("s", "cd /mnt/p/app; command -v node; cd ..")
+        .await;
+    assert!(mentions(&reply, "warnings", ":allow=app/.env"), "{reply}");
+
     let work = "cat .env.example node_modules/package/.env && rm -r node_modules && echo a >app/a && git add -A &&
         git commit -qm second && git switch -qc topic && git status --porcelain";
     assert_eq!(shell.output("s", work).await, "KEY=\nKEY=\n");
@@ -138,6 +150,49 @@ async fn code_cannot_read_secrets_or_change_what_git_runs() {
         pushed.contains("app/a") && !pushed.contains(SECRET),
         "{pushed}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn credentials_in_the_settings_of_git_are_masked() {
+    if !can_run_commands() {
+        return;
+    }
+    let host = Host::new(
+        "git init -q -b main; git commit -qm first --allow-empty; git init -q --bare nested.git
+        git remote add origin https://me:hunter2@localhost/a.git; git remote add near nested.git
+        git config http.extraHeader 'Authorization: Bearer hunter2'; git config include.path ../private.inc
+        git config -f private.inc github.token hunter2; git -C nested.git config http.proxy me://a:hunter2@localhost",
+    )
+    .await;
+    let paths = ".git/config private.inc nested.git/config";
+    let read = format!(
+        "'{paths}'.split(' ').map((name) => fs.readFileSync(`/mnt/p/${{name}}`, 'utf8')).join('')"
+    );
+    let script = format!("cd /mnt/p; cat {paths}");
+    for options in ["", ":rw"] {
+        let shell = host.mounted("p", options).await;
+        let text = shell.output("s", &script).await;
+        assert!(text.contains("[core]") && !text.contains(SECRET), "{text}");
+        assert_eq!(shell.js("s", &read).await, text);
+        let work =
+            "git log --format=%s && git remote get-url origin && ! git config http.extraHeader";
+        let reply = shell.bash("s", work).await;
+        assert_eq!(
+            reply["output"],
+            "first\nhttps://**********@localhost/a.git\n"
+        );
+        assert!(
+            mentions(&reply, "warnings", ":allow=.git/config"),
+            "{reply}"
+        );
+        if options == ":rw" {
+            let push = "git commit -qm second --allow-empty && git push -q near main";
+            shell.output("s", push).await;
+        }
+    }
+    let shell = host.mounted("p", ":allow=.git/config").await;
+    let script = "git -C /mnt/p config http.extraHeader";
+    assert!(shell.output("s", script).await.contains(SECRET));
 }
 
 #[tokio::test(flavor = "multi_thread")]

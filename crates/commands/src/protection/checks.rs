@@ -1,14 +1,14 @@
-//! Judges one path by looking only at the directories above it, so the cost does not grow with the mount.
+//! Judges one path by the directories above it, and by the links that `links` has found.
 
-use std::fs::Metadata;
+use std::fs::{File, Metadata};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use super::names::{self, GIT_MARKERS};
+use super::settings::{Role, resolve};
 use super::stamp::identity;
-use super::{Denial, Protection, Reason};
+use super::{Denial, Protection, Reason, credentials};
 
-/// The names that are checked for being a link to the file in question.
-const LINKED_SECRETS: [&str; 2] = [".env", ".env.local"];
 /// Maximum number of entries that are searched before a directory is moved. A larger one is refused.
 const SEARCHED_ENTRIES_MAX: usize = 100_000;
 
@@ -54,10 +54,37 @@ impl Protection {
             found.is_ok_and(|found| identity(&found) == identity(metadata))
                 && self.is_secret(secret)
         };
-        match self.nearby_secrets(path).find(is_same) {
+        let has_hard_links = metadata.is_file() && metadata.nlink() > 1;
+        match self
+            .linked_secrets(has_hard_links)
+            .into_iter()
+            .find(is_same)
+        {
             Some(secret) => Err(self.denial(&secret, Reason::Secret)),
             None => Ok(()),
         }
+    }
+
+    /// What code reads instead of `file`, which is at `path`, if that is a setting of git with credentials.
+    pub fn masked_settings(&self, path: &Path, file: &File) -> Option<Vec<u8>> {
+        if self.is_allowed(path) || !credentials::may_be_configuration(file) {
+            return None;
+        }
+        let tops = path.ancestors().skip(1);
+        let mut repositories = tops.flat_map(|top| self.cache.settings.at(top));
+        let is_setting = repositories.any(|settings| {
+            let mut all = settings.all.iter();
+            all.any(|setting| {
+                setting.role == Role::Configuration
+                    && !setting
+                        .entry
+                        .as_ref()
+                        .is_some_and(|entry| self.is_allowed(entry))
+                    && starts_with(path, &setting.path)
+                    && starts_with(&setting.path, path)
+            })
+        });
+        is_setting.then(|| credentials::masked(file)).flatten()
     }
 
     /// Checks that a path may be created, or its contents or status changed.
@@ -106,11 +133,15 @@ impl Protection {
         if let Some(setting) = self.setting_at(path, |setting| starts_with(setting, path)) {
             return Err(self.denial(&setting, Reason::Git));
         }
+        // A link protects its target only while the whole way to it stays in place.
         let leads_here = |secret: &PathBuf| {
-            let file = self.secret_file(secret);
-            file.is_some_and(|file| file.starts_with(path))
+            let (file, links) = resolve(secret);
+            let mut way = links.iter().chain([&file]);
+            way.any(|step| step.starts_with(path))
+                && !self.is_secret_path(&file)
+                && self.is_secret(secret)
         };
-        match self.nearby_secrets(path).find(leads_here) {
+        match self.linked_secrets(false).into_iter().find(leads_here) {
             Some(secret) => Err(self.denial(&secret, Reason::Secret)),
             None => Ok(()),
         }
@@ -160,12 +191,11 @@ impl Protection {
         false
     }
 
-    /// The paths above `path` at which a `.env` file could be.
-    fn nearby_secrets(&self, path: &Path) -> impl Iterator<Item = PathBuf> {
-        let directories = path.ancestors().skip(1);
-        directories
-            .take_while(|directory| directory.starts_with(&self.root))
-            .flat_map(|directory| LINKED_SECRETS.map(|name| directory.join(name)))
+    fn linked_secrets(&self, includes_files: bool) -> Vec<PathBuf> {
+        match self.is_allowed(&self.root) {
+            true => Vec::new(),
+            false => self.cache.links.secrets(&self.root, includes_files),
+        }
     }
 
     /// A protected hook or setting of the repositories around `path` that `is_affected`, or to which such a link leads.

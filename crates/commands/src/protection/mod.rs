@@ -2,11 +2,14 @@
 //!
 //! * `names`: what a name alone tells. `settings`: where a repository keeps its hooks and settings.
 //! * `ignored`: the ignored files of projects. `stamp`: notices that a cached file has changed.
+//! * `credentials`: hides those in git's settings. `links`: finds the other names of `.env` files.
 //! * `checks`: judges one path, for JavaScript, Python and the file tools.
 //! * `survey`, built on `tree`: lists all protected paths, for shell commands. `sweep`: disables what a command added.
 
 mod checks;
+mod credentials;
 mod ignored;
+mod links;
 mod names;
 mod settings;
 mod stamp;
@@ -20,14 +23,16 @@ use std::sync::Arc;
 
 use common::config::Mount;
 
+pub(crate) use self::credentials::masked_at;
 pub use self::names::is_secret_name;
 pub(crate) use self::survey::{Survey, Surveyor};
 
-/// What has been read from repositories. Each entry is checked against its files before it is used.
+/// What has been read from mounts and their repositories. Each entry is checked against its files before it is used.
 #[derive(Default)]
 pub struct GitCache {
     settings: settings::SettingsCache,
     scopes: ignored::ScopeCache,
+    links: links::LinkCache,
 }
 
 /// The rules of one mount. Its methods take the host's absolute paths, whose directories contain no links.

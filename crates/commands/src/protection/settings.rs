@@ -34,6 +34,7 @@ pub(super) struct Setting {
     pub path: PathBuf,
     /// The links on the way to it.
     pub links: Vec<PathBuf>,
+    pub has_credentials: bool,
 }
 
 /// The settings of one working tree or git directory.
@@ -159,6 +160,7 @@ impl Settings {
                         entry: None,
                         path,
                         links,
+                        has_credentials: false,
                     });
                 }
             }
@@ -166,6 +168,7 @@ impl Settings {
         self.all.push(Setting {
             role,
             entry: is_entry.then(|| named.to_owned()),
+            has_credentials: role == Role::Configuration && super::masked_at(&path).is_some(),
             path,
             links,
         });

@@ -93,13 +93,11 @@ impl Surveyor {
             for name in &findings.secrets {
                 linked.extend(survey.add_secret(protection, directory.join(name)));
             }
-            if !protection.mount.is_writable {
-                continue;
-            }
             for name in &findings.dot_gits {
                 let pointer = directory.join(name);
                 let is_directory = pointer.symlink_metadata().is_ok_and(|found| found.is_dir());
-                if !is_directory && !protection.is_allowed(&pointer) {
+                if protection.mount.is_writable && !is_directory && !protection.is_allowed(&pointer)
+                {
                     survey.cover(&pointer, CoverKind::ReadOnly);
                 }
             }
@@ -109,10 +107,8 @@ impl Surveyor {
                 survey.add_repository(protection, directory);
             }
         }
-        if protection.mount.is_writable {
-            for top in protection.root.ancestors().skip(1) {
-                survey.add_repository(protection, top);
-            }
+        for top in protection.root.ancestors().skip(1) {
+            survey.add_repository(protection, top);
         }
         self.add_hard_links(&mut survey, linked);
         self.add_ignored(&mut survey)?;
@@ -271,6 +267,9 @@ impl Survey {
                 }
             }
             self.pin_way(protection, &file, &path);
+            if !protection.is_secret_path(&file) {
+                self.pin_way(protection, &path, &file);
+            }
         }
         self.secrets.push(path);
         (metadata.nlink() > 1).then(|| (identity(&metadata), metadata.nlink()))
@@ -280,6 +279,19 @@ impl Survey {
         let settings: Vec<_> = protection.cache.settings.at(top).collect();
         for setting in settings.iter().flat_map(|settings| &settings.all) {
             let named = setting.entry.as_ref().unwrap_or(&setting.path);
+            let file = &setting.path;
+            // In a writable mount, the file has a cover anyway, which must hide what the host adds later.
+            let may_mask = setting.has_credentials
+                || (protection.mount.is_writable
+                    && setting.role == Role::Configuration
+                    && file.is_file());
+            let is_allowed = protection.is_allowed(named) || protection.is_allowed(file);
+            if may_mask && file.starts_with(&protection.root) && !is_allowed {
+                self.cover(file, CoverKind::Masked);
+            }
+            if !protection.mount.is_writable {
+                continue;
+            }
             if protection.root.starts_with(named) {
                 self.cover(&protection.root, CoverKind::ReadOnly);
             } else if !protection.is_allowed(named) {

@@ -15,6 +15,11 @@ use super::names::{self, GIT_MARKERS};
 use super::stamp::{Identity, Stamp, identity};
 
 const DIRECTORIES_MAX: usize = 500_000;
+/// A tree of sources enters no further directories once it has this many, except those near the root.
+const SOURCE_DIRECTORIES_MAX: usize = 20_000;
+const SOURCE_DEPTH_MIN: usize = 2;
+/// Checking this many directories without a watch costs about as much as one file operation of a worker.
+const POLLED_CHEAP_MAX: usize = 64;
 const WATCHES_LIMIT_FILE: &str = "/proc/sys/fs/inotify/max_user_watches";
 /// The types of file systems whose changes by other machines inotify misses: NFS, SMB, CIFS, SMB2, 9p, Ceph, Lustre,
 /// VirtualBox, and FUSE, which includes the shared folders of Docker Desktop.
@@ -35,6 +40,8 @@ const REMOTE_FILE_SYSTEMS: [u32; 9] = [
 pub(super) struct Findings {
     /// The entries with the name of a `.env` file, except directories.
     pub secrets: Vec<OsString>,
+    /// Those of them that are symbolic links.
+    pub secret_links: Vec<OsString>,
     /// The spellings of `.git` among its entries.
     pub dot_gits: Vec<OsString>,
     pub is_git_directory: bool,
@@ -50,6 +57,7 @@ struct Directory {
 
 pub(super) struct Tree {
     root: PathBuf,
+    has_only_sources: bool,
     directories: HashMap<PathBuf, Directory>,
     /// Only the directories with any finding.
     pub findings: BTreeMap<PathBuf, Findings>,
@@ -71,6 +79,7 @@ impl Tree {
         Self {
             outdated: BTreeSet::from([root.clone()]),
             root,
+            has_only_sources: false,
             directories: HashMap::new(),
             findings: BTreeMap::new(),
             changed_tops: BTreeSet::new(),
@@ -81,6 +90,29 @@ impl Tree {
             polled: HashMap::new(),
             is_remote: HashMap::new(),
         }
+    }
+
+    /// A tree that omits installed packages and git's own files, and whose first walk is short even in a large mount.
+    pub fn of_sources(root: PathBuf) -> Self {
+        let whole = Self::new(root);
+        Self {
+            has_only_sources: true,
+            watches_max: whole.watches_max / 4,
+            ..whole
+        }
+    }
+
+    /// Whether a refresh is slow even if nothing has changed.
+    pub fn is_mostly_polled(&self) -> bool {
+        self.polled.len() > POLLED_CHEAP_MAX
+    }
+
+    fn omits(&self, directory: &Path) -> bool {
+        let relative = directory.strip_prefix(&self.root).unwrap_or(directory);
+        let is_full = self.directories.len() >= SOURCE_DIRECTORIES_MAX
+            && relative.iter().count() > SOURCE_DEPTH_MIN
+            && !self.directories.contains_key(directory);
+        is_full || names::is_in_packages(relative) || relative.ends_with(".git")
     }
 
     pub fn paths(&self) -> impl Iterator<Item = &PathBuf> {
@@ -143,6 +175,9 @@ impl Tree {
             .and_then(|parent| self.directories.get(parent));
         let is_listed = |(parent, name): (&Directory, &OsStr)| parent.children.contains(name);
         if path != self.root && !parent.zip(path.file_name()).is_some_and(is_listed) {
+            return Ok(());
+        }
+        if self.has_only_sources && self.omits(path) {
             return Ok(());
         }
         self.changed_tops.extend(top_of(&self.root, path));
@@ -298,6 +333,9 @@ fn list(directory: &Path) -> io::Result<(Findings, BTreeSet<OsString>)> {
                 findings.dot_gits.push(name.clone());
             } else if names::is_secret_name(&name) && !is_directory {
                 findings.secrets.push(name.clone());
+                if entry.file_type().is_ok_and(|kind| kind.is_symlink()) {
+                    findings.secret_links.push(name.clone());
+                }
             }
         }
         if is_directory {

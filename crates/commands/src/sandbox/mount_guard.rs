@@ -15,7 +15,7 @@ use supervisor::namespaces::{Cover, CoverKind, Init};
 use super::launch::STAGE;
 use super::types::ExtraMount;
 use crate::git::repository;
-use crate::protection::{GitCache, Protection, Survey, Surveyor};
+use crate::protection::{GitCache, Protection, Survey, Surveyor, masked_at};
 
 /// Each cover slows down the start of every command.
 const COVERS_MAX: usize = 4096;
@@ -172,13 +172,31 @@ impl MountGuard {
         let mut covers = Vec::new();
         for (path, kind) in wanted {
             self.next_number += 1;
+            let masked = (kind == CoverKind::Masked).then(|| self.masked(&path));
+            let (kind, contents) = match masked {
+                Some(Some(contents)) => (kind, contents),
+                // The file itself follows the host's changes in place.
+                Some(None) => (CoverKind::ReadOnly, Vec::new()),
+                None => (kind, Vec::new()),
+            };
             covers.push(Cover {
                 path: CString::new(path.as_os_str().as_bytes())?,
                 kind,
+                contents,
                 number: self.next_number,
             });
         }
         Ok(covers)
+    }
+
+    /// The contents for a staged file of git's settings, if it has credentials at the moment.
+    fn masked(&self, staged: &Path) -> Option<Vec<u8>> {
+        let mut views = self.mounts.iter().flat_map(|watched| &watched.views);
+        let host: PathBuf = views.find_map(|view| {
+            let relative = staged.strip_prefix(&view.staged).ok()?;
+            Some(view.mount.host.iter().chain(relative).collect())
+        })?;
+        masked_at(&host)
     }
 
     /// The covers for the start, and the staged directories that may get more.

@@ -21,6 +21,8 @@ pub struct Cover {
     pub path: CString,
     /// What is mounted there.
     pub kind: CoverKind,
+    /// What the file of a [`CoverKind::Masked`] cover holds.
+    pub contents: Vec<u8>,
     /// Names its file in the tmpfs, and must be unique there.
     pub number: u64,
 }
@@ -32,6 +34,8 @@ pub enum CoverKind {
     Pinned,
     /// The same file or directory.
     ReadOnly,
+    /// A read-only file with other contents.
+    Masked,
     /// A placeholder that cannot be opened. That of a file has its size and modification time.
     Unreadable,
 }
@@ -88,11 +92,11 @@ fn apply_one(scratch: &OwnedFd, cover: &Cover) -> Result<(), Errno> {
     let rules = ResolveFlags::NO_SYMLINKS;
     let target = openat2(CWD, cover.path.as_c_str(), flags, Mode::empty(), rules)?;
     let name = Name::new("cover-", cover.number);
-    create_placeholder(scratch, name.text(), &fstat(&target)?)?;
+    create_placeholder(scratch, name.text(), &fstat(&target)?, cover)?;
     let placeholder = openat(scratch, name.text(), flags, Mode::empty())?;
     let source = match cover.kind {
         CoverKind::Pinned | CoverKind::ReadOnly => &target,
-        CoverKind::Unreadable => &placeholder,
+        CoverKind::Masked | CoverKind::Unreadable => &placeholder,
     };
     let (source, place) = (Name::of(source), Name::of(&placeholder));
     let recursive_bind = libc::MS_BIND | libc::MS_REC;
@@ -112,15 +116,26 @@ fn apply_one(scratch: &OwnedFd, cover: &Cover) -> Result<(), Errno> {
     mount(from.text(), to.text(), libc::MS_MOVE, c"")
 }
 
-/// A file has the status that git compares with its index, and uses no space.
-fn create_placeholder(scratch: &OwnedFd, name: &CStr, original: &Stat) -> Result<(), Errno> {
+/// A file has the status that git compares with its index. Only a masked one uses space.
+fn create_placeholder(
+    scratch: &OwnedFd,
+    name: &CStr,
+    original: &Stat,
+    cover: &Cover,
+) -> Result<(), Errno> {
     if FileType::from_raw_mode(original.st_mode) == FileType::Directory {
         return mkdirat(scratch, name, Mode::empty());
     }
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
-    let mode = Mode::from_raw_mode(original.st_mode) & Mode::XUSR;
+    let mut mode = Mode::from_raw_mode(original.st_mode) & Mode::XUSR;
+    let is_masked = cover.kind == CoverKind::Masked;
+    mode.set(Mode::RUSR, is_masked);
     let file = openat(scratch, name, flags, mode)?;
-    ftruncate(&file, original.st_size.unsigned_abs())?;
+    if !is_masked {
+        ftruncate(&file, original.st_size.unsigned_abs())?;
+    } else if rustix::io::write(&file, &cover.contents)? < cover.contents.len() {
+        return Err(Errno::NOSPC);
+    }
     let modified = Timespec {
         tv_sec: original.st_mtime,
         tv_nsec: original.st_mtime_nsec as _,

@@ -143,7 +143,9 @@ async fn a_killed_command_leaves_their_files_in_a_fork() {
             let names = sessions["sessions"].as_array().expect("a list").iter();
             let mut names = names.filter_map(|found| found["name"].as_str());
             let prefix = format!("{session}-files-");
-            fork = names.find(|name| name.starts_with(&prefix)).map(str::to_owned);
+            fork = names
+                .find(|name| name.starts_with(&prefix))
+                .map(str::to_owned);
             fork.is_some()
         })
         .await;

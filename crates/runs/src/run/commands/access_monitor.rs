@@ -45,7 +45,7 @@ pub(super) struct AccessMonitor {
     /// The names of the mounts that the run's code sees, but not its commands.
     hidden_mounts: Vec<String>,
     has_proxy: bool,
-    protected_files: ProtectedFiles,
+    pub protected_files: ProtectedFiles,
     evidence: Evidence,
 }
 

@@ -559,6 +559,13 @@ impl LiveCommands {
             crate::run::data_link::add_to_command(&mut spec, config);
         }
         self.access().record_start(&spec, &workspace.projects);
+        let node_project = self.access().protected_files.take_node_project();
+        if let Some(project) = node_project
+            && let Ok(Some(secret)) =
+                base::erased::spawn_blocking(move || project.unread_secret()).await
+        {
+            self.access().protected_files.record_secret(secret);
+        }
         Ok(spec)
     }
 
@@ -709,7 +716,7 @@ impl LiveCommands {
     ) {
         if let Some(hold) = self.state().hold.take_if(|_| checkout.is_none()) {
             // It records the cause before it kills the processes.
-            hold.interrupt();
+            drop(hold.interrupt());
         }
         process.kill();
         let Some(checkout) = checkout else {

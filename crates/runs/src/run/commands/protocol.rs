@@ -216,9 +216,9 @@ impl From<CheckoutError> for CommandFailure {
             | CheckoutError::LongName { .. }
             | CheckoutError::TooLarge { .. } => Self::limit(error),
             CheckoutError::NotUtf8 { .. } => Self::new("EILSEQ", error),
-            CheckoutError::Malformed(_)
-            | CheckoutError::Cancelled
-            | CheckoutError::Io(_) => Self::new("EIO", error),
+            CheckoutError::Malformed(_) | CheckoutError::Cancelled | CheckoutError::Io(_) => {
+                Self::new("EIO", error)
+            }
         }
     }
 }

@@ -150,8 +150,10 @@ impl Database {
         let nanos = |secs: i64, nanos: i64| i128::from(secs) * 1_000_000_000 + i128::from(nanos);
         let now = clock_gettime(ClockId::RealtimeCoarse);
         let metadata = self.file.metadata()?;
-        let ahead_ns = nanos(metadata.ctime(), metadata.ctime_nsec()) - nanos(now.tv_sec, now.tv_nsec);
-        Ok(!(0..TICK_NS).contains(&ahead_ns) && !self.would_refuse(FlockType::ReadLock, SHARED_START))
+        let ahead_ns =
+            nanos(metadata.ctime(), metadata.ctime_nsec()) - nanos(now.tv_sec, now.tv_nsec);
+        Ok(!(0..TICK_NS).contains(&ahead_ns)
+            && !self.would_refuse(FlockType::ReadLock, SHARED_START))
     }
 
     /// Whether another program's SQLite prevents a lock from `start` on.

@@ -260,7 +260,14 @@ impl Root {
         let metadata = file.metadata()?;
         self.protection.check_read(&real, &metadata)?;
         self.protection.check_visible(&real, metadata.is_dir())?;
+        if (position, length) == databases::CHANGE_COUNTER {
+            databases::await_quiet(&real)?;
+        }
         let length = length.min(PACK_BYTES_MAX as u64);
+        if let Some(masked) = self.protection.masked_settings(&real, &file) {
+            let part = masked.into_iter().skip(position as usize);
+            return Ok(part.take(length as usize).collect());
+        }
         let mut bytes = Vec::with_capacity(length as usize);
         file.seek(SeekFrom::Start(position))?;
         file.take(length).read_to_end(&mut bytes)?;

@@ -77,7 +77,10 @@ impl Ending {
             )),
             Fate::Mixed(name) => {
                 let place = name.as_ref().map_or_else(
-                    || "going to a new session, whose name is this one's with `-files-` and a hash".to_owned(),
+                    || {
+                        "going to a new session, whose name is this one's with `-files-` and a hash"
+                            .to_owned()
+                    },
                     |name| format!("in the new session {name:?}"),
                 );
                 Some(format!(

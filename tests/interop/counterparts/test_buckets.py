@@ -36,6 +36,9 @@ class BucketTests(CounterpartCase):
         node, ana, ben = self.start_node_with_users(*documented_flags("docs/backup.md", "--s3-bucket"), environment=environment)
         digest = ana.result(WRITE + DIGEST, session="demo")
         server.restart()
+        # Runs are refused until the node's next check of the bucket.
+        probe = {"code": "1", "session": "demo"}
+        node.wait_until("the node to use the bucket again", lambda: ben.request("/api/exec", probe).is_success)
         ben.result("var n = 42", session="demo")
         self.assertEqual(node.stop(), 0)
         shutil.rmtree(node.data)

@@ -181,8 +181,10 @@ async fn blob_check_repairs_bucket_from_node() {
 
     // Corrupt the blobs without changing their size, and remove the server's checksums, so the check must read them.
     for of_server in std::fs::read_dir(objects.path()).expect("read").flatten() {
-        if of_server.path().is_file() {
-            std::fs::remove_file(of_server.path()).expect("the removal succeeds");
+        // The server may be using a temporary file.
+        let path = of_server.path();
+        if path.extension().is_some_and(|extension| extension == "json") {
+            std::fs::remove_file(path).expect("the removal succeeds");
         }
     }
     for blob in &lost {
@@ -263,7 +265,7 @@ async fn bucket_failures_lose_no_data() {
 
     // Downloads are cut off during a restore.
     let again = tempfile::tempdir().expect("a directory");
-    let node_2 = node(&server, again.path(), &[]).await;
+    let node_2 = node(&server, again.path(), &["--s3-durability", "period"]).await;
     server.truncate_responses(2);
     assert_eq!(
         result_text(&node_2, "s", "x + typeof more").await,
@@ -386,8 +388,8 @@ async fn commit_durability_loses_no_acknowledged_write() {
         put.expect("a response").status()
     };
     // The response waits for the bucket, but local reads do not.
-    server.hold(Some("/archive/"));
     let hit = server.faulted_requests();
+    server.hold(Some("/archive/"));
     let told = AtomicBool::new(false);
     let held = async {
         let status = put(1).await;
@@ -395,15 +397,16 @@ async fn commit_durability_loses_no_acknowledged_write() {
         status
     };
     let release = async {
-        wait_until("the log upload to block", async || {
-            server.faulted_requests() > hit
+        // The upload that blocks may be that of a background entry, before the write.
+        wait_until("the write to be applied, and the upload to block", async || {
+            let (_, tag) = get(&node_1, "/api/tags/t?local=true").await;
+            tag["value"] == 1 && server.faulted_requests() > hit
         })
         .await;
         assert!(
             !told.load(Ordering::Relaxed),
             "the write was acknowledged before it was archived"
         );
-        assert_eq!(get(&node_1, "/api/tags/t?local=true").await.1["value"], 1);
         server.hold(None);
     };
     let (status, ()) = tokio::join!(held, release);
@@ -435,8 +438,8 @@ async fn default_durability_follows_the_number_of_voters() {
     let name = format!("n{}", follower + 1);
     fleet.admin_ok(&["members", "remove", &name]).await;
     assert_eq!(put(2).await, StatusCode::OK);
-    server.hold(Some("/archive/"));
     let faulted = server.faulted_requests();
+    server.hold(Some("/archive/"));
     let mut write = std::pin::pin!(put(3));
     let blocked = wait_until("the log upload to block", async || {
         let (_, tag) = fleet.get(leader, "/api/tags/t?local=true").await;

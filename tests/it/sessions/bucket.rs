@@ -183,7 +183,10 @@ async fn blob_check_repairs_bucket_from_node() {
     for of_server in std::fs::read_dir(objects.path()).expect("read").flatten() {
         // The server may be using a temporary file.
         let path = of_server.path();
-        if path.extension().is_some_and(|extension| extension == "json") {
+        if path
+            .extension()
+            .is_some_and(|extension| extension == "json")
+        {
             std::fs::remove_file(path).expect("the removal succeeds");
         }
     }
@@ -398,10 +401,13 @@ async fn commit_durability_loses_no_acknowledged_write() {
     };
     let release = async {
         // The upload that blocks may be that of a background entry, before the write.
-        wait_until("the write to be applied, and the upload to block", async || {
-            let (_, tag) = get(&node_1, "/api/tags/t?local=true").await;
-            tag["value"] == 1 && server.faulted_requests() > hit
-        })
+        wait_until(
+            "the write to be applied, and the upload to block",
+            async || {
+                let (_, tag) = get(&node_1, "/api/tags/t?local=true").await;
+                tag["value"] == 1 && server.faulted_requests() > hit
+            },
+        )
         .await;
         assert!(
             !told.load(Ordering::Relaxed),

@@ -90,7 +90,11 @@ async fn a_packed_delta_stays_in_the_bucket_until_its_pack_is_archived() {
     server.forbid(Some("archive/"));
     let config = root.path().join("eager.toml");
     fs::write(&config, "[history]\npack-after-secs = 1").expect("written");
-    let flags = ["--s3-durability=period", "--config", config.to_str().expect("UTF-8")];
+    let flags = [
+        "--s3-durability=period",
+        "--config",
+        config.to_str().expect("UTF-8"),
+    ];
     let stalled = node(&server, &directory, &flags).await;
     wait_until_packed(&stalled, 1).await;
     admin_ok(&directory, &["reclaim"]).await;

@@ -2,12 +2,70 @@
 
 import re
 
-from playwright.sync_api import expect
+from playwright.sync_api import Route, expect
 
 from .browser import ConsoleTest
 
 
+def refuse_writes(route: Route) -> None:
+    """Answers as a node does during an election. The console retries such a request."""
+    if route.request.method == "GET":
+        route.fallback()
+    else:
+        route.fulfill(status=503, json={"code": "no_leader", "detail": "The cluster has no leader"})
+
+
 class ConfirmationTest(ConsoleTest):
+    def withdraw(self, pattern: str, start: str, take_back: str) -> None:
+        """Presses two buttons while the requests to `pattern` are refused, and checks that the second ends the retries."""
+        self.page.route(pattern, refuse_writes)
+        # Unlike a click, a key also works while the cards of requests move.
+        self.page.get_by_role("button", name=start, exact=True).press("Enter")
+        expect(self.page.locator(".banner")).not_to_be_empty()
+        self.page.get_by_role("button", name=take_back, exact=True).press("Enter")
+        expect(self.page.locator(".toasts")).to_contain_text("will not be sent again")
+        expect(self.page.locator(".banner")).to_be_empty()
+        self.page.unroute(pattern)
+
+    def test_cancel_in_an_edited_cell_creates_no_fork(self) -> None:
+        self.system.api("alice", "POST /api/exec", {"session": "unforked", "code": "1"})
+        page = self.open("alice", "sessions/unforked")
+        page.get_by_role("button", name="Edit run 1").press("Enter")
+        self.withdraw("**/api/sessions", "Run in a fork", "Cancel")
+        sessions = self.system.api("alice", "GET /api/sessions?prefix=unforked")["sessions"]
+        self.assertEqual([session["name"] for session in sessions], ["unforked"])
+
+    def test_a_denial_replaces_an_approval_that_has_not_arrived(self) -> None:
+        call = f"fetch('http://{self.system.service_host}/', {{ method: 'POST', body: 'pay' }})"
+        task = self.create_task(f"await {call}.catch(error => error.cause.code)")
+        self.open("root", f"tasks/{task}")
+        self.withdraw("**/approvals/*", "Approve", "Deny…")
+        self.confirm("Deny")
+        self.assertEqual((self.result_of(task), self.system.bodies), ("approval_denied", []))
+
+    def test_a_removed_attachment_is_not_uploaded(self) -> None:
+        self.system.api("alice", "PUT /api/sessions/kept/files/sales.csv", b"old")
+        page = self.open("alice", "playground")
+        page.locator("input[type=file]").set_input_files({"name": "sales.csv", "mimeType": "text/csv", "buffer": b"new"})
+        expect(page.locator(".attachments")).to_have_text("sales.csv")
+        page.get_by_label("Session").fill("kept")
+        page.get_by_label("Code", exact=True).fill("require('fs').readFileSync('sales.csv', 'utf8')")
+        self.withdraw("**/files/sales.csv", "Run as task", "sales.csv")
+        self.click("Run as task")
+        page.wait_for_url(re.compile("#/tasks/"))
+        self.assertEqual(self.result_of(page.url.rsplit("/", 1)[1]), "old")
+
+    def test_a_dialog_does_not_open_over_another_page(self) -> None:
+        task = self.create_task(f"await fetch('http://{self.system.open_host}/', {{ method: 'POST', body: 'pay' }})")
+        self.system.api("alice", f"GET /api/tasks/{task}?wait=50")
+        page = self.open("alice", f"tasks/{task}")
+        page.route("**/timeline", lambda route: route.abort())
+        self.click("Run again")
+        expect(page.locator(".banner")).to_contain_text("Reconnecting")
+        self.go("tasks")
+        expect(page.locator(".banner")).to_be_empty()
+        expect(page.get_by_role("dialog")).to_have_count(0)
+
     def test_closing_a_dialog_ends_its_retries(self):
         task = self.create_task(f"await fetch('http://{self.system.open_host}/', {{ method: 'POST', body: 'pay' }})")
         self.system.api("alice", f"GET /api/tasks/{task}?wait=50")
@@ -55,6 +113,7 @@ class ConfirmationTest(ConsoleTest):
             "Write notes": run("writeFileSync('notes.txt', 'one')"),
             "Drop notes": run("rmSync('notes.txt')"),
             "Write more": run("writeFileSync('more.txt', 'two')"),
+            "Change more": run("writeFileSync('more.txt', 'three')"),
         }
         self.system.control_model("/scripts", scripts)
         agent = self.system.api("root", "POST /api/agents", {"prompt": "Write notes", "project": "shop"})["agent_id"]
@@ -80,8 +139,15 @@ class ConfirmationTest(ConsoleTest):
         expect(dialog.get_by_role("alert")).to_contain_text("Nothing was applied")
         expect(dialog.locator(".file-diff > summary")).to_have_text([re.compile("more.txt"), deletion])
         self.assertEqual((notes.exists(), more.exists()), (True, False))
+
+        page.route("**/apply", refuse_writes)
+        self.click("Apply", dialog)
+        expect(page.locator(".banner")).not_to_be_empty()
+        tell("Change more")
+        expect(dialog.get_by_role("alert")).to_contain_text("Nothing was applied")
+        page.unroute("**/apply")
         self.confirm("Apply")
-        self.assertEqual((notes.exists(), more.exists()), (False, True))
+        self.assertEqual((notes.exists(), more.read_text()), (False, "three"))
 
     def test_attachments_reach_a_session_once(self):
         append = "fs.appendFileSync('sales.csv', '+'); fs.readFileSync('sales.csv', 'utf8')"

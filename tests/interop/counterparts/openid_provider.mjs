@@ -9,7 +9,17 @@ const { default: Provider } = await import(`${fixture}/node_modules/oidc-provide
 const provider = new Provider(issuer, {
   jwks: { keys: [generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" })] },
   scopes: ["openid", "offline_access", "run"],
+  clients: [
+    {
+      client_id: "mcp-v8",
+      client_secret: "made-up-client-secret",
+      token_endpoint_auth_method: "client_secret_post",
+      grant_types: ["client_credentials"],
+      response_types: [],
+    },
+  ],
   features: {
+    clientCredentials: { enabled: true },
     registration: { enabled: true },
     revocation: { enabled: true },
     resourceIndicators: {

@@ -12,7 +12,7 @@ from mcp.shared.auth import OAuthClientMetadata
 
 from mcp import Client
 from tests.harness.conda_fixtures import conda_program
-from tests.harness.manual import code_block
+from tests.harness.manual import code_block, substitute
 from tests.harness.npm_fixtures import npm_fixture
 from tests.harness.testbed import TIMEOUT_SECS, Process, wait_until
 
@@ -110,8 +110,19 @@ class OpenIdTests(CounterpartCase):
         self.node.restart()
         self.assertEqual(ana.request("/api/me").status_code, 401)
 
+    def test_a_clients_secret_needs_the_exact_issuer(self) -> None:
+        example = code_block("docs/hosted-servers.md", containing="[mcp_servers.billing]")
+        example = substitute(example, "https://billing.example.com/mcp", MCP_URL)
+        call = "await tools.billing.run_js({ code: '6 * 7' }).catch((error) => error.message)"
+        mismatch = f'the unexpected issuer "{ISSUER}"'
+        for issuer, expected in (ISSUER, "42"), ("https://id.example.com", mismatch):
+            config = self.write("config.toml", substitute(example, "https://auth.example.com", issuer))
+            flags = "--config", config, "--net-ca", self.certificate
+            self.assertIn(expected, self.output_of(self.node.program, "exec", *flags, call, BILLING_SECRET="made-up-client-secret"))
+
     def test_an_operator_logs_in_to_a_hosted_server(self):
-        servers = self.write("mcp.json", code_block("docs/hosted-servers.md", containing='"mcpServers"'))
+        example = code_block("docs/hosted-servers.md", containing='"mcpServers"')
+        servers = self.write("mcp.json", substitute(example, MCP_URL, f"{MCP_URL}?replies=structured"))
         gateway, *users = self.start_node_with_users("--mcp-servers", servers, "--net-ca", self.certificate)
         admin = ["admin", "--directory-path", gateway.data]
         with Process(gateway.program, *admin, "login", "tracker") as login:

@@ -45,6 +45,7 @@ class Protections(ConnectionTest):
         return str(reply["result"])
 
     def test_the_read_only_role_stores_nothing(self) -> None:
+        postgres().query("create procedure add_note() security definer language sql as $$insert into notes values ('x')$$", user=USER)
         postgres().query(substitute(code_block("docs/databases.md", containing="create role"), "…", PASSWORD))
         self.start_node({"AGENT": postgres().url(user="agent")})
         self.assertEqual(self.attempt("AGENT", "select count(*) >= 0 from notes"), "True")
@@ -55,6 +56,8 @@ class Protections(ConnectionTest):
             "select lo_create(0)",
             "select lo_creat(-1)",
             "select lo_import('PG_VERSION')",
+            "select pg_logical_emit_message(false, 'a', 'b')",
+            "call add_note()",
             "insert into notes values ('x')",
             "create table stored (a int)",
             "create temporary table stored (a int)",

@@ -188,6 +188,7 @@ const LOSSES: [&str; 5] = ["drop", "cut", "stall", "gateway", "redirect"];
 const OWN_KEY: &str = "headers: { 'Idempotency-Key': 'order-1' }";
 const NEW_KEY: &str = "headers: { 'Idempotency-Key': crypto.randomUUID() }";
 const STREAM: &str = "body: new Blob(['5']).stream(), duplex: 'half'";
+const TIMED: &str = "body: JSON.stringify([Date.now() + attempt, new Date(Date.now() + attempt)])";
 const LARGE: &str = "body: '5'.repeat(3 << 20)";
 
 #[track_caller]
@@ -206,6 +207,7 @@ async fn a_repeat_is_not_sent_by_default() {
     let others = [
         ("/plain/drop/stream", STREAM),
         ("/plain/drop/large", LARGE),
+        ("/plain/drop/time", TIMED),
         ("/plain/drop/new", NEW_KEY),
         ("/keyed/drop/new", NEW_KEY),
     ];
@@ -326,6 +328,56 @@ async fn a_retry_after_a_lost_race_is_a_repeat() {
         let reply = shop.execute(kind, code(&path, at_once)).await;
         assert_eq!(reply["result"], json!(["paid", "late", "paid"]), "{reply}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_response_that_nothing_waits_for_allows_no_retry() {
+    let shop = Shop::start().await;
+    // `first` gives up on `pay()`, or does not. The second payment follows the first one's response.
+    let code = |path: &str, first: &str| {
+        let url = format!("http://{}{path}", shop.host);
+        json!({"code": format!(
+            "let hasArrived = false;
+             const post = (end = '') => fetch('{url}' + end, {{ method: 'POST', body: '5' }});
+             const pay = async () => {{ const text = await (await post()).text(); hasArrived = true; return text }};
+             const payByEvents = () => new Promise((resolve) => require('http')
+               .request('{url}', {{ method: 'POST' }}, (response) => {{ hasArrived = true; resolve(response.resume()) }}).end('5'));
+             {first};
+             await post('/release');
+             while (!hasArrived) await sleep(10);
+             ['late', await pay().catch((error) => error.cause.message)]"
+        )})
+    };
+    let race = "await Promise.race([pay(), sleep(1)])";
+    let timeouts = [
+        race,
+        "await Promise.race([payByEvents(), sleep(1)])",
+        "const paying = pay(); paying.catch(() => {}); await Promise.any([paying, sleep(1)])",
+        "await new Promise((done) => { setTimeout(done); pay().then((text) => done(text)) })",
+        "await new Promise((done) => { setTimeout(done); (async () => done(await pay()))() })",
+    ];
+    for (case, first) in timeouts.into_iter().enumerate() {
+        let path = format!("/plain/slow/{case}");
+        let reply = shop.execute("run", code(&path, first)).await;
+        assert_refused(&reply);
+        assert!(warns(&reply, "may have taken effect"), "{reply}");
+        assert_eq!(shop.keys(&path).len(), 1, "{first}");
+    }
+    let waits = [
+        "pay(); await sleep(1)",
+        "const paying = pay(); await Promise.race([paying, sleep(1)]); (async () => { await paying })()",
+    ];
+    for (case, first) in waits.into_iter().enumerate() {
+        let path = format!("/plain/slow/intended/{case}");
+        let reply = shop.execute("run", code(&path, first)).await;
+        assert_eq!(reply["result"][1], "paid", "{first}: {reply}");
+    }
+    shop.execute("run", code("/keyed/slow/late", race)).await;
+    shop.assert_one_key("/keyed/slow/late");
+
+    let task = shop.create(code("/plain/slow/task", race)).await;
+    shop.wait_for(&task, "to send it again").await;
+    assert_eq!(shop.keys("/plain/slow/task").len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

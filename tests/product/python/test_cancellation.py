@@ -133,6 +133,12 @@ CAUGHT = [
     "import pathlib\npath = pathlib.Path('/tmp/site-packages/a.py')\npath.parent.mkdir()\npath.write_text(source)\n"
     "exec(compile(source, path, 'exec'), library)\n"
     "try:\n    library['run'](lambda: time.sleep(3600), lambda: send('undo'))\nexcept:\n    library['run'](list, lambda: send('pay'))",
+    "library = {}\nsource = 'def run(jobs):\\n try: jobs.pop()()\\n finally: jobs and run(jobs)'\n"
+    "import pathlib\npath = pathlib.Path('/tmp/site-packages/b.py')\npath.parent.mkdir()\npath.write_text(source)\n"
+    "exec(compile(source, path, 'exec'), library)\n"
+    "with Held():\n    library['run']([lambda: send('pay'), lambda: time.sleep(3600)])",
+    "limit = asyncio.Semaphore()\nasync def job(call):\n    async with limit:\n        await call()\n"
+    "async with held():\n    await asyncio.gather(job(lambda: signal('a')), job(lambda: post('pay')))",
     "async with held():\n    await signal('a')",
     "other = asyncio.create_task(pay_later())\ntry:\n    await signal('a')\nexcept:\n    pass\n"
     "finally:\n    other.cancel()\n    send('undo')\n    await asyncio.wait([other])",

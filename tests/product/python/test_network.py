@@ -140,6 +140,36 @@ class Network(fixtures.PythonTest):
                 self.assertEqual(task.waiting("signals")[0]["name"], "outcome")
                 self.assertEqual(len(self.web.requests_to(path)), 2)
 
+    def test_a_retry_after_a_response_that_nothing_waited_for_is_not_sent(self):
+        template = """
+            import asyncio, contextlib, httpx
+            arrived = []
+            def pay():
+                arrived.append(httpx.post(f"{{input}}/pay", content="5", timeout=None))
+            async def pay_async():
+                arrived.append(await httpx.AsyncClient(timeout=None).post(f"{{input}}/pay", content="5"))
+            with contextlib.suppress(TimeoutError):
+                {first}
+            await httpx.AsyncClient().get(f"{{input}}/release")
+            while not arrived:
+                await asyncio.sleep(0.01)
+            with contextlib.suppress(httpx.ReadError):
+                pay()
+        """
+        for first, count in [
+            ("await asyncio.wait_for(asyncio.to_thread(pay), 1)", 1),
+            ("await asyncio.wait_for(asyncio.shield(pay_async()), 1)", 1),
+            ("await asyncio.wait([asyncio.create_task(pay_async())], timeout=1)", 1),
+            ("task = asyncio.create_task(pay_async()); await asyncio.sleep(1)", 2),
+            ("task = asyncio.create_task(pay_async()); await asyncio.wait([task], timeout=1); again = asyncio.gather(task)", 2),
+        ]:
+            with self.subTest(first):
+                path = f"/{fixtures.unique()}"
+                release = self.hold(f"{path}/pay")
+                self.web.routes[f"{path}/release"] = lambda _, release=release: (release.set(), (200, {}, b""))[1]
+                self.alice.result(dedent(template).format(first=first), input=self.web.url + path)
+                self.assertEqual(len(self.web.requests_to(f"{path}/pay")), count)
+
     def test_cancellation_during_a_request_runs_finally(self):
         release = self.hold(f"/{self.session}/held")
         code = """

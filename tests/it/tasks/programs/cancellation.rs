@@ -168,6 +168,57 @@ async fn cleanup_and_what_it_calls_have_side_effects() {
 }
 
 #[tokio::test]
+async fn a_package_does_not_start_its_next_job_as_cleanup() {
+    let fixture = ProgramFixture::single_node().await;
+    let programs = [
+        "try { await job() } finally { next() }",
+        "try { await job() } finally { queueMicrotask(() => next()) }",
+        "try { await job() } finally { await sleep(1); setTimeout(next) }",
+        "await job().finally(() => { next() })",
+    ]
+    .map(|body| {
+        format!(
+            "require('fs').mkdirSync('node_modules/queue', {{ recursive: true }});
+            require('fs').writeFileSync('node_modules/queue/index.js', `module.exports = (jobs) => {{
+              const run = async (job) => {{ {body} }};
+              const next = () => jobs.length > 0 && run(jobs.shift()).catch(() => {{}});
+              next();
+            }}`);
+            await new Promise((done) => require('./node_modules/queue')([
+              async () => {{ try {{ await signal('a') }} finally {{ await post('undo') }} }},
+              async () => {{ await null; await post('pay').then(done, done) }},
+            ]))"
+        )
+    });
+    let programs = programs.each_ref().map(String::as_str);
+    for report in assert_only_cleanup_is_sent(&fixture, &programs, 1).await {
+        assert!(report["warnings"].to_string().contains("-pay"), "{report}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_wait_for_a_timer_counts_as_skipped_cleanup() {
+    let fixture = ProgramFixture::single_node().await;
+    for (start, is_skipped) in [
+        ("setInterval(() => {}, 1e8)", false),
+        ("setTimeout(() => post('pay'), 1e8)", false),
+        (
+            "await Promise.race([signal('b'), new Promise((done) => setTimeout(done, 1e8))])",
+            false,
+        ),
+        (
+            "(async () => { await new Promise((done) => setInterval(() => done(), 1e8)) })()",
+            true,
+        ),
+    ] {
+        let id = start_waiting(&fixture, "timer", &format!("{start}; await signal('a')")).await;
+        let report = cancel(&fixture, &id).await;
+        let warns = report["warnings"].to_string().contains("was skipped");
+        assert_eq!(warns, is_skipped, "{start}: {report}");
+    }
+}
+
+#[tokio::test]
 async fn cleanup_of_an_earlier_run_survives_a_crash() {
     let mut fixture = ProgramFixture::single_node().await;
     let helpers = "const post = (name) => fetch(`${input}/plain/${name}`, { method: 'POST' });

@@ -14,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{Exit, Fixture, Output, finish};
 use crate::CommandSpec;
 
-/// Responds to each request with `hello`, and records its head.
+/// Responds to each request except a POST with `hello`, and records its head.
 struct Server {
     address: String,
     requests: Arc<Mutex<Vec<String>>>,
@@ -33,6 +33,9 @@ impl Server {
                 let mut head = String::new();
                 while stream.read_line(&mut head).await.unwrap() > 2 {}
                 recorded.lock().unwrap().push(head.to_lowercase());
+                if head.starts_with("POST ") {
+                    continue;
+                }
                 stream
                     .write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello")
                     .await
@@ -123,6 +126,22 @@ async fn forwards_and_tunnels_after_recording_the_side_effect() {
         first.contains(&placeholder.to_lowercase()) && !first.contains("proxy-"),
         "{first}"
     );
+}
+
+#[tokio::test]
+async fn a_lost_response_does_not_invite_a_retry() {
+    if !super::can_run_commands() {
+        return;
+    }
+    let server = Server::start("127.0.0.2").await;
+    let address = &server.address;
+    let fixture = allowing(&net_config(""), &[address]).await;
+    let spec = fixture.spec(&format!("curl -s --retry 1 -X POST http://{address}/"));
+    let output = run(&fixture, spec).await;
+    assert_eq!(server.requests().len(), 1, "{output:?}");
+    assert_ne!(output.finished.exit, Exit::Code(0), "{output:?}");
+    let reasons = output.finished.denied_connections.concat();
+    assert!(reasons.contains("may have taken effect"), "{output:?}");
 }
 
 #[tokio::test]

@@ -420,6 +420,7 @@ impl LiveCommands {
 
     /// Warns if the run ends without the commit that its sandbox needs. Its worker cannot, because it was killed.
     pub(in crate::run::commands) fn warn_of_uncommitted(&self, reply: &mut StoredReply) {
+        let is_running = self.is_running();
         let state = self.state();
         let Some(hold) = state
             .hold
@@ -431,9 +432,9 @@ impl LiveCommands {
         let processes = locked(&hold.kept.processes);
         if !processes.is_empty() {
             let cause = hold.kept.end_cause.get().unwrap_or(&EndCause::Uncommitted);
-            let files = match state.running.is_empty() {
-                true => "What they wrote since the last run is lost",
-                false => {
+            let files = match is_running {
+                false => "What they wrote since the last run is lost",
+                true => {
                     "Their files are committed: in this session if none has changed during this command, and \
                      otherwise in a new one, which the next run names"
                 }

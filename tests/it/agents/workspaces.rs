@@ -91,7 +91,7 @@ async fn a_task_that_waits_in_a_workspace_keeps_its_changes() {
     let task = api.json("POST /api/tasks", task).await;
     let task = format!("/api/tasks/{}", text(&task["task_id"]));
     wait_until("the task to wait", async || {
-        api.get(&task).await["status"] == "waiting"
+        api.get(&task).await["waiting"]["parked"] == true
     })
     .await;
     let message = format!("POST {agent}/messages");

@@ -43,7 +43,7 @@ def is_abandoned(future: Any, depth: int = 0) -> bool:
     if future in left:
         return _count_callbacks(future) <= left[future]
     if future in executor_results:
-        waiters = [executor_results[future]]
+        waiters: list[Any] = [executor_results[future]]
     else:
         waiters = [call.task for call in runs.current.blocking_calls if call.future is future]
         waiters += future._asyncio_awaited_by or ()

@@ -3,6 +3,7 @@
 from typing import Protocol
 
 class Controller(Protocol):
+    def abandon(self) -> None: ...
     def abort(self) -> None: ...
 
 class Buffer(Protocol):

@@ -258,7 +258,7 @@ class Files(SessionTest):
         cases = [
             ("delete", "", update, "failed"),
             ("wal", "", update, [1]),
-            ("wal", "", update + checkpoint, "failed"),
+            ("wal", "pragma wal_checkpoint(truncate);", update + checkpoint, "failed"),
             # The update starts the log afresh, and overwrites the pages that the query expects there.
             ("wal", checkpoint, update, "failed"),
         ]

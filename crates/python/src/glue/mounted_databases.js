@@ -126,7 +126,8 @@ export function trackMountedDatabases(module, host) {
     const close = () => {
       if (descriptor !== undefined) closeSync(descriptor);
     };
-    stream.stream_ops = { ...operations, read, getattr, close };
+    // SQLite only seeks from the start.
+    stream.stream_ops = { ...operations, read, getattr, close, llseek: (_, offset) => offset };
   };
 
   /** The index that SQLite has just failed to open for writing, and opens read-only next. @type {string | undefined} */

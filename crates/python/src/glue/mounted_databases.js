@@ -100,7 +100,10 @@ export function trackMountedDatabases(module, host) {
     let descriptor;
     let indexedHeader = "";
     /** @param {Uint8Array} target @param {number} position */
-    const readLog = (target, position) => readSync((descriptor ??= openSync(path, "r")), target, 0, target.length, position);
+    const readLog = (target, position) => {
+      descriptor ??= openSync(path, "r");
+      return readSync(descriptor, target, 0, target.length, position);
+    };
     /** @type {Bridge.StreamOperations["read"]} */
     const read = (_, view, offset, length, position) => {
       const target = new Uint8Array(view.buffer, view.byteOffset + offset, length);

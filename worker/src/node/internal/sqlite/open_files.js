@@ -189,10 +189,17 @@ const prepareWrite = (fd, source, position) => {
   }
 };
 
+/** @param {number} fd @param {OpenFile} file */
+const beginMounted = (fd, file) => {
+  file.reader ??= {};
+  mounted.begin(fd, file.reader);
+  return file.reader;
+};
+
 /** Called when a connection begins to use a database. @param {number} fd @param {boolean} isFirst whether no other has a lock */
 exports.lock = (fd, isFirst) => {
   const file = fileOf(fd);
-  if (file.node.mounted !== null) return mounted.begin(fd, (file.reader ??= {}));
+  if (file.node.mounted !== null) return void beginMounted(fd, file);
   file.lockedDatabase = file.node;
   if (!isFirst) return;
   acceptChanges(file.node);
@@ -315,8 +322,7 @@ const refreshMounted = (fd, file) => {
   // SQLite retries after each change, so a busy writer could keep it from ever starting.
   if (!file.isReadOnly || file.checkedOperation === operation) return false;
   file.checkedOperation = operation;
-  mounted.begin(fd, (file.reader ??= {}));
-  mounted.acceptIndex(file.path, file.reader);
+  mounted.acceptIndex(file.path, beginMounted(fd, file));
   const checkedMs = host.untrackedDateMs();
   const nodes = [file.path, file.path + LOG_SUFFIX].map((path) => find(path, FOLLOW).node);
   const previous = file.version;

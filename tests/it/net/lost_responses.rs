@@ -351,7 +351,8 @@ async fn a_response_that_nothing_waits_for_allows_no_retry() {
     let race = "await Promise.race([pay(), sleep(1)])";
     let timeouts = [
         race,
-        "await Promise.race([payByEvents(), sleep(1)])",
+        // `node:http` sends its request some turns of the event loop later, and the timeout must follow that.
+        "await Promise.race([payByEvents(), (async () => { for (let turn = 0; turn < 50; turn++) await sleep(1) })()])",
         "const paying = pay(); paying.catch(() => {}); await Promise.any([paying, sleep(1)])",
         "await new Promise((done) => { setTimeout(done); pay().then((text) => done(text)) })",
         "await new Promise((done) => { setTimeout(done); (async () => done(await pay()))() })",
@@ -359,9 +360,9 @@ async fn a_response_that_nothing_waits_for_allows_no_retry() {
     for (case, first) in timeouts.into_iter().enumerate() {
         let path = format!("/plain/slow/{case}");
         let reply = shop.execute("run", code(&path, first)).await;
+        assert_eq!(shop.keys(&path).len(), 1, "{first}: {reply}");
         assert_refused(&reply);
         assert!(warns(&reply, "may have taken effect"), "{reply}");
-        assert_eq!(shop.keys(&path).len(), 1, "{first}");
     }
     let waits = [
         "pay(); await sleep(1)",

@@ -107,7 +107,7 @@ for (const [key, [status, headers, body, times, sendings, outcome]] of Object.en
   [429, { "Retry-After": 0 }, "slow down", 9, 4, /429.*slow down/],
   [429, { "Retry-After": 3600 }, "", 1, 1, /retry after 3600 s/],
   [404, {}, "", 1, 2, /^succeeded$/],
-  [403, { "WWW-Authenticate": 'Bearer scope="write"' }, "no access to $PATH", 1, 1, /scope="write".*no access to \/json\?key=…$/],
+  [403, { "WWW-Authenticate": 'Bearer scope="write"' }, "no access to $PATH", 1, 1, /scope="write".*no access to \/json\?key=mcpv8_redacted_token&to=…$/],
   [400, {}, "No valid session ID", 1, 1, /400.*No valid session/],
   [503, { "Retry-After": 0 }, "", 1, 1, /may have taken effect/],
   ...[400, 404, 429, 500].map((status) => [status, {}, ownError, 1, 1, /checkout session failed/]),

@@ -32,7 +32,7 @@ async fn data_survives_tools_and_approvals() {
         stdio = {{ command = 'python3', args = ['{SERVER}'] }}
         logging = {{ command = 'python3', args = ['{SERVER}'] }}
         malformed = {{ command = 'python3', args = ['{SERVER}', '--malformed'] }}
-        json = {{ url = '{origin}/json?key=credential' }}
+        json = {{ url = '{origin}/json?key=credential&to=recipient' }}
         sse = {{ url = '{origin}/sse' }}"
     );
     let shop = Shop::start(&settings, "").await;

@@ -6,6 +6,7 @@ pub mod code_summary;
 pub mod duration;
 pub mod error_chain;
 pub mod escape;
+pub mod file_text;
 pub mod hex;
 pub mod json_text;
 pub mod lenient;

@@ -322,7 +322,7 @@ fn log_startup(config: &Config, workers: &Workers) {
 }
 
 fn warn_of_memory_risks(config: &Config) {
-    let machine = Machine::read();
+    let machine = Machine::read().with_setting(config.run.memory);
     let runs_mb = config.run.runs_max as u64 * config.run.limits.memory_mb.default;
     let safe_mb = capacity::safe_run_memory_mb(&machine, config.run.kept_bytes_max);
     if runs_mb > safe_mb {

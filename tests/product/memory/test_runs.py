@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from tests.harness.testbed import wait_until
 from tests.product.python.fixtures import unique, web_server
 
 from .limited_node import at_once, javascript_node, metric
@@ -107,3 +108,14 @@ def test_a_pipeline_that_runs_out_of_memory_says_so(config, kernel_may_kill):
         assert error["code"] == "command_limit" and "memory" in error["message"], error
         assert node.limit.kernel_kills() == int(kernel_may_kill)
         assert node.client.run("echo fine", language="bash", session="s")["output"] == "fine\n"
+
+
+@pytest.mark.parametrize("config", ["", "[memory]\nlimit-mb = 1024"])
+def test_a_limit_that_is_lowered_or_only_configured_is_obeyed(config):
+    with javascript_node(*FLAGS, limit_mb=4096, config=config) as node:
+        if not config:
+            (node.limit.directory / "memory.limit_in_bytes").write_text(str(1 << 30))
+        wait_until("the new limit", lambda: metric(node, "memory_limit_bytes") == 1 << 30)
+        replies = at_once(6, lambda _: node.client.run(STAMPED, **LIMITS))
+        assert [reply["status"] for reply in replies] == ["completed"] * 6, replies
+        assert any(map(is_repeated, replies))

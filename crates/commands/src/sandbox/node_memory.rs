@@ -10,6 +10,8 @@ use super::types::CommandSpec;
 /// The claim of one command, or of one kept sandbox.
 pub(super) struct CommandMemory {
     claim: MemoryClaim,
+    /// A command's own cgroup counts its kills exactly, whereas the node's counter includes those of other commands.
+    has_own_cgroup: bool,
     /// The kernel's kills up to the previous check. It counts a kill before the victim's memory is gone.
     earlier_kills: u64,
     last_kills: u64,
@@ -23,7 +25,7 @@ impl Consumer for Control {
 }
 
 impl CommandMemory {
-    pub fn new(spec: &CommandSpec, is_kept: bool) -> Option<Self> {
+    pub fn new(spec: &CommandSpec, is_kept: bool, has_own_cgroup: bool) -> Option<Self> {
         let (budget, owner) = spec.memory.as_ref()?;
         let kind = if is_kept {
             ClaimKind::Kept
@@ -33,6 +35,7 @@ impl CommandMemory {
         let kills = budget.kernel_kills();
         Some(Self {
             claim: budget.claim(owner, kind),
+            has_own_cgroup,
             earlier_kills: kills,
             last_kills: kills,
             last_bytes: 0,
@@ -52,6 +55,9 @@ impl CommandMemory {
 
     /// The kernel does not name its victim, but it picks a large process, so the victim's command shrinks.
     fn has_lost_process(&mut self, bytes: u64) -> bool {
+        if self.has_own_cgroup {
+            return false;
+        }
         let budget = self.claim.budget();
         let kills = budget.kernel_kills();
         let freed_bytes = self.last_bytes.saturating_sub(bytes);

@@ -320,7 +320,8 @@ fn supervise(
         // If the caller has given up, dropping the handles kills the command.
         drop(sender.send(Ok(handles)));
     }
-    let exit = control.watch(&mut watchdog, CommandMemory::new(spec, is_kept));
+    let memory = CommandMemory::new(spec, is_kept, watchdog.has_cgroup());
+    let exit = control.watch(&mut watchdog, memory);
     if spec.persistent_root.is_none() {
         control
             .discarded_paths

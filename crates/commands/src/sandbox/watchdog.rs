@@ -64,6 +64,11 @@ impl<'a> Watchdog<'a> {
         }
     }
 
+    /// Whether the command has a cgroup of its own.
+    pub fn has_cgroup(&self) -> bool {
+        self.cgroup.is_some()
+    }
+
     /// The CPU time at the last check.
     pub fn cpu_time(&self) -> Duration {
         self.cpu_time

@@ -16,6 +16,8 @@ use super::{
 impl Config {
     /// Applies the defaults and validates all settings.
     pub fn new(mut settings: Settings, machine: &Machine) -> Result<Self, Error> {
+        let memory = settings.memory.unwrap_or_default();
+        let machine = &machine.clone().with_setting(memory);
         super::heap_store::apply(&mut settings)?;
         super::templates::allow_preloaded(&mut settings)?;
         let http = http(&settings)?;

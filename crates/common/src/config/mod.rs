@@ -70,7 +70,7 @@ pub use heap_store::HeapStore;
 pub use history::{HistoryConfig, HistoryError};
 pub use http::HttpConfig;
 pub use limits::hazards::{Hazard, hazards};
-pub use limits::machine::{Machine, MemorySource};
+pub use limits::machine::{MEMORY_LIMIT_FILES, Machine, MemorySource, parse_cgroup_limit};
 pub use limits::programs::{ProgramsConfig, WhileWaiting};
 pub use limits::run::RunConfig;
 pub use limits::sessions::SessionsConfig;

@@ -1,9 +1,10 @@
 //! Reads from the kernel how much memory the node and its processes can still take.
 
 use std::fs::File;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use common::config::{Machine, MemorySource};
+use common::config::{MEMORY_LIMIT_FILES, Machine, MemoryConfig, MemorySource, parse_cgroup_limit};
 
 use crate::process::proc_file;
 
@@ -13,13 +14,20 @@ const V1_KERNEL_DIVISOR: u64 = 8;
 
 /// The kernel's account of the node's memory. The files stay open, so that it works without free descriptors.
 pub(super) struct Gauge {
-    limit_bytes: u64,
+    limit_bytes: AtomicU64,
+    setting_bytes: u64,
     meminfo: Option<File>,
-    cgroup: Option<CgroupFiles>,
+    cgroups: Vec<Cgroup>,
     oom_counter: Option<File>,
 }
 
-struct CgroupFiles {
+/// The node's cgroup, or one of its ancestors.
+struct Cgroup {
+    limits: Vec<File>,
+    /// The operator's limit, which applies to the node's own cgroup.
+    setting_bytes: u64,
+    /// The lowest of these limits at the last look, or `u64::MAX` if the machine has less.
+    limit_bytes: AtomicU64,
     usage: File,
     stat: File,
     /// Only in cgroup v1.
@@ -27,19 +35,63 @@ struct CgroupFiles {
 }
 
 impl Gauge {
-    pub fn open(machine: &Machine) -> Self {
-        let directory = match &machine.memory_from {
-            MemorySource::Cgroup(limit_file) => limit_file.parent(),
-            MemorySource::Machine => None,
+    /// `directories` are those of the node's cgroup and its ancestors, in that order.
+    pub fn open(machine: &Machine, directories: &[PathBuf], config: MemoryConfig) -> Self {
+        let limit_file = match &machine.memory_from {
+            MemorySource::Cgroup(limit_file) => Some(limit_file.as_path()),
+            MemorySource::Machine | MemorySource::Setting => None,
         };
-        let oom_counter = directory
+        let oom_counter = limit_file
+            .and_then(Path::parent)
             .and_then(|directory| open_any(directory, &["memory.events", "memory.oom_control"]));
-        Self {
-            limit_bytes: machine.memory_bytes,
-            meminfo: File::open("/proc/meminfo").ok(),
-            cgroup: directory.and_then(CgroupFiles::open),
-            oom_counter: oom_counter.or_else(|| File::open("/proc/vmstat").ok()),
+        let mut cgroups: Vec<_> = directories
+            .iter()
+            .filter_map(|directory| Cgroup::open(directory, limit_file))
+            .collect();
+        let setting_bytes = config.limit_bytes().unwrap_or(u64::MAX);
+        match cgroups.first_mut() {
+            Some(own) => own.setting_bytes = setting_bytes,
+            None if config.limit_bytes().is_some() => tracing::warn!(
+                "no cgroup counts the node's memory, so `limit-mb` in [memory] only sets the defaults of other limits"
+            ),
+            None => {}
         }
+        let gauge = Self {
+            limit_bytes: AtomicU64::new(machine.memory_bytes.min(setting_bytes)),
+            setting_bytes,
+            meminfo: File::open("/proc/meminfo").ok(),
+            cgroups,
+            oom_counter: oom_counter.or_else(|| File::open("/proc/vmstat").ok()),
+        };
+        gauge.read_limits();
+        gauge
+    }
+
+    /// Reads the limits again, because an operator or Kubernetes can change them while the node runs.
+    pub fn read_limits(&self) {
+        let total_kib = read(self.meminfo.as_ref()).and_then(|text| field(&text, "MemTotal:"));
+        let machine_bytes = total_kib.map_or(u64::MAX, |kib| kib << 10);
+        let mut least_bytes = machine_bytes.min(self.setting_bytes);
+        for cgroup in &self.cgroups {
+            let limits = cgroup.limits.iter();
+            let limit_bytes = limits
+                .filter_map(|file| parse_cgroup_limit(&read(Some(file))?))
+                .chain([cgroup.setting_bytes])
+                .filter(|bytes| *bytes < machine_bytes)
+                .fold(u64::MAX, u64::min);
+            cgroup.limit_bytes.store(limit_bytes, Ordering::Relaxed);
+            least_bytes = least_bytes.min(limit_bytes);
+        }
+        let before = self.limit_bytes.swap(least_bytes, Ordering::Relaxed);
+        if before != least_bytes {
+            let limit_mb = least_bytes >> 20;
+            tracing::info!(limit_mb, "the node's memory limit has changed");
+        }
+    }
+
+    /// The node's memory, as of the last [`Self::read_limits`].
+    pub fn limit_bytes(&self) -> u64 {
+        self.limit_bytes.load(Ordering::Relaxed)
     }
 
     /// The memory that is free, or that the kernel can reclaim without killing a process.
@@ -48,10 +100,10 @@ impl Gauge {
             let swap_kib = field(&meminfo, "SwapFree:").unwrap_or(0);
             Some((field(&meminfo, "MemAvailable:")? + swap_kib) << 10)
         });
-        let used = self.cgroup.as_ref();
-        let used = used.and_then(|files| files.used_bytes(self.limit_bytes));
-        let in_cgroup = self.limit_bytes.saturating_sub(used.unwrap_or(0));
-        in_cgroup.min(in_machine.unwrap_or(u64::MAX))
+        let in_cgroups = self.cgroups.iter().filter_map(Cgroup::available_bytes);
+        in_cgroups
+            .chain(in_machine)
+            .fold(self.limit_bytes(), u64::min)
     }
 
     /// The number of processes that the kernel has killed for lack of this memory.
@@ -63,22 +115,37 @@ impl Gauge {
     }
 }
 
-impl CgroupFiles {
-    fn open(directory: &Path) -> Option<Self> {
+impl Cgroup {
+    fn open(directory: &Path, lowest_limit: Option<&Path>) -> Option<Self> {
+        let limits = MEMORY_LIMIT_FILES
+            .iter()
+            .map(|name| directory.join(name))
+            // That file is slow to read in a cgroup with many descendants.
+            .filter(|path| !path.ends_with("memory.stat") || Some(path.as_path()) == lowest_limit)
+            .filter_map(|path| File::open(path).ok());
         Some(Self {
             usage: open_any(directory, &["memory.current", "memory.usage_in_bytes"])?,
             stat: open_any(directory, &["memory.stat"])?,
             kernel_usage: open_any(directory, &["memory.kmem.usage_in_bytes"]),
+            limits: limits.collect(),
+            setting_bytes: u64::MAX,
+            limit_bytes: AtomicU64::new(u64::MAX),
         })
     }
 
-    fn used_bytes(&self, limit_bytes: u64) -> Option<u64> {
+    /// The memory below its limit, if it has one.
+    fn available_bytes(&self) -> Option<u64> {
+        let limit_bytes = self.limit_bytes.load(Ordering::Relaxed);
+        if limit_bytes == u64::MAX {
+            return None;
+        }
         let number = |file| read(file)?.trim().parse::<u64>().ok();
         let stat = read(Some(&self.stat))?;
         let kernel_bytes = number(self.kernel_usage.as_ref()).unwrap_or(0);
         let cached_kernel_bytes = kernel_bytes.saturating_sub(limit_bytes / V1_KERNEL_DIVISOR);
         let usage = number(Some(&self.usage))?;
-        Some(usage.saturating_sub(reclaimable_bytes(&stat) + cached_kernel_bytes))
+        let used_bytes = usage.saturating_sub(reclaimable_bytes(&stat) + cached_kernel_bytes);
+        Some(limit_bytes.saturating_sub(used_bytes))
     }
 }
 
@@ -119,14 +186,48 @@ mod tests {
 
     fn gauge(limit_file: &str, files: &[(&str, &str)]) -> Gauge {
         let directory = tempfile::tempdir().unwrap();
+        gauge_in(directory.path(), limit_file, files, MemoryConfig::default())
+    }
+
+    fn gauge_in(
+        directory: &Path,
+        limit_file: &str,
+        files: &[(&str, &str)],
+        config: MemoryConfig,
+    ) -> Gauge {
+        std::fs::write(directory.join(limit_file), LIMIT_BYTES.to_string()).unwrap();
         for (name, text) in files {
-            std::fs::write(directory.path().join(name), text).unwrap();
+            std::fs::write(directory.join(name), text).unwrap();
         }
-        Gauge::open(&Machine {
+        let machine = Machine {
             memory_bytes: LIMIT_BYTES,
-            memory_from: MemorySource::Cgroup(directory.path().join(limit_file)),
+            memory_from: MemorySource::Cgroup(directory.join(limit_file)),
             cpus: 1,
-        })
+        };
+        Gauge::open(&machine, &[directory.to_owned()], config)
+    }
+
+    #[test]
+    fn follows_limits_that_change() {
+        let directory = tempfile::tempdir().unwrap();
+        let files = [
+            ("memory.current", "3000"),
+            ("memory.stat", ""),
+            ("memory.high", "max"),
+        ];
+        let config = serde_json::from_str(r#"{"limit-mb": 1}"#).unwrap();
+        let gauge = gauge_in(directory.path(), "memory.max", &files, config);
+        for (name, text, limit_bytes) in [
+            ("memory.max", "5000", 5000),
+            ("memory.high", "4000", 4000),
+            ("memory.max", "max", 4000),
+            ("memory.high", "max", 1 << 20),
+        ] {
+            std::fs::write(directory.path().join(name), text).unwrap();
+            gauge.read_limits();
+            assert_eq!(gauge.limit_bytes(), limit_bytes);
+            assert_eq!(gauge.available_bytes(), limit_bytes - 3000);
+        }
     }
 
     #[test]
@@ -163,8 +264,8 @@ mod tests {
 
     #[test]
     fn unreadable_cgroup_causes_no_shortage() {
-        for files in [&[][..], &[("memory.current", "?"), ("memory.stat", "")]] {
-            assert_eq!(gauge("memory.max", files).available_bytes(), LIMIT_BYTES);
-        }
+        let files = [("memory.current", "?"), ("memory.stat", "")];
+        assert_eq!(gauge("memory.max", &files).available_bytes(), LIMIT_BYTES);
+        assert!(gauge("memory.max", &[]).available_bytes() >= LIMIT_BYTES);
     }
 }

@@ -53,7 +53,7 @@ struct Shortage {
 }
 
 pub(super) struct Ledger {
-    levels: Levels,
+    pub levels: Levels,
     /// Ordered by age.
     pub entries: BTreeMap<u64, Entry>,
     pub is_evicting: bool,

@@ -1,6 +1,6 @@
 //! The amounts of memory at which the budget acts.
 
-use common::config::{Machine, MemoryConfig};
+use common::config::MemoryConfig;
 
 const MIB: u64 = 1 << 20;
 
@@ -18,16 +18,9 @@ pub(super) struct Levels {
 }
 
 impl Levels {
-    pub fn new(machine: &Machine, config: MemoryConfig) -> Self {
-        let limit = machine.memory_bytes;
+    pub fn new(limit: u64, config: MemoryConfig) -> Self {
         let default_reserve = (limit / 12).clamp(32 * MIB, 256 * MIB);
         let reserve = config.reserve_bytes().unwrap_or(default_reserve);
-        if reserve > limit / 2 {
-            tracing::warn!(
-                used_mb = limit / 2 / MIB,
-                "`reserve-mb` in [memory] exceeds half of the node's memory, so that half is used instead"
-            );
-        }
         Self {
             limit,
             reserve: reserve.min(limit / 2),

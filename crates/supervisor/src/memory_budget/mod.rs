@@ -34,6 +34,8 @@ use self::levels::Levels;
 const GROWTH_BYTES_PER_MS: u64 = 2 << 20;
 const PERIOD_MIN: Duration = Duration::from_millis(5);
 const PERIOD_MAX: Duration = Duration::from_secs(1);
+/// The shortest time between two looks at the limits.
+const LIMITS_PERIOD: Duration = Duration::from_millis(100);
 /// The longest period while something waits for memory.
 const WAITING_PERIOD: Duration = Duration::from_millis(20);
 /// The longest time for which a new run is held back.
@@ -49,7 +51,7 @@ pub struct MemoryBudget(Arc<Shared>);
 
 struct Shared {
     gauge: Gauge,
-    levels: Levels,
+    config: MemoryConfig,
     cpus: u64,
     ledger: Mutex<Ledger>,
     next_id: AtomicU64,
@@ -98,11 +100,18 @@ impl MemoryBudget {
     /// Starts watching the memory of this process's cgroup or machine.
     pub fn start(config: MemoryConfig) -> Self {
         let machine = Machine::read();
-        let levels = Levels::new(&machine, config);
+        let gauge = Gauge::open(&machine, &Machine::memory_cgroups(), config);
+        let levels = Levels::new(gauge.limit_bytes(), config);
+        if config.reserve_bytes() > Some(levels.reserve) {
+            tracing::warn!(
+                used_mb = levels.reserve >> 20,
+                "`reserve-mb` in [memory] exceeds half of the node's memory, so that half is used instead"
+            );
+        }
         let started = Instant::now();
         let shared = Arc::new(Shared {
-            gauge: Gauge::open(&machine),
-            levels,
+            gauge,
+            config,
             cpus: machine.cpus as u64,
             ledger: Mutex::new(Ledger::new(levels, started)),
             next_id: AtomicU64::new(1),
@@ -141,7 +150,7 @@ impl MemoryBudget {
         for _ in 0..RESERVATIONS_MAX {
             let claim = self.reserve(bytes).await;
             if !claim.is_tracked()
-                || self.0.gauge.available_bytes() >= self.0.levels.floor() + bytes
+                || self.0.gauge.available_bytes() >= self.0.levels().floor() + bytes
             {
                 return Some(claim);
             }
@@ -170,7 +179,7 @@ impl MemoryBudget {
 
     /// Whether a process of this size should not be kept for a run that waits for memory.
     pub fn is_large(&self, bytes: u64) -> bool {
-        bytes >= self.0.levels.large
+        bytes >= self.0.levels().large
     }
 
     /// Announces a new run, and holds it back while others are paused for lack of memory.
@@ -216,9 +225,9 @@ impl MemoryBudget {
         let available_bytes = self.0.gauge.available_bytes();
         let ledger = self.0.ledger();
         MemoryStats {
-            limit_bytes: self.0.levels.limit,
+            limit_bytes: self.0.levels().limit,
             available_bytes,
-            margin_bytes: self.0.levels.margin(),
+            margin_bytes: self.0.levels().margin(),
             waiting: ledger.waiting(),
             stops: ledger.stops,
             needed_bytes: ledger.needed_bytes(Instant::now()),
@@ -229,6 +238,10 @@ impl MemoryBudget {
 impl Shared {
     fn ledger(&self) -> MutexGuard<'_, Ledger> {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn levels(&self) -> Levels {
+        Levels::new(self.gauge.limit_bytes(), self.config)
     }
 
     fn wake(&self) {
@@ -243,8 +256,9 @@ impl Shared {
 
     /// Takes a reading and acts on it. Returns the time until the next one.
     fn balance(&self) -> Duration {
-        let available = self.gauge.available_bytes();
+        let (available, levels) = (self.gauge.available_bytes(), self.levels());
         let mut ledger = self.ledger();
+        ledger.levels = levels;
         let shortfall = ledger.balance(available, Instant::now());
         let has_claims = !ledger.entries.is_empty();
         let has_waiters = ledger.waiting() > 0;
@@ -253,14 +267,14 @@ impl Shared {
             .store(ledger.is_braking(), Ordering::Relaxed);
         drop(ledger);
         self.is_below_floor
-            .store(available < self.levels.floor(), Ordering::Relaxed);
+            .store(available < levels.floor(), Ordering::Relaxed);
         self.balanced.notify_waiters();
         self.shortfall.send_if_modified(|published| {
             *published = shortfall;
             shortfall.bytes > 0
         });
 
-        let spare = available.saturating_sub(self.levels.reserve);
+        let spare = available.saturating_sub(levels.reserve);
         let valid = Duration::from_millis(spare / (GROWTH_BYTES_PER_MS * self.cpus));
         let valid = valid.clamp(PERIOD_MIN, PERIOD_MAX);
         let valid_until_ms = self.elapsed_ms() + valid.as_millis() as u64;
@@ -284,7 +298,14 @@ impl Drop for Shared {
 
 fn watch_memory(budget: &Weak<Shared>) {
     crate::request_low_latency();
-    while let Some(period) = budget.upgrade().map(|shared| shared.balance()) {
+    let mut limits_read = Instant::now();
+    while let Some(shared) = budget.upgrade() {
+        if limits_read.elapsed() >= LIMITS_PERIOD {
+            shared.gauge.read_limits();
+            limits_read = Instant::now();
+        }
+        let period = shared.balance();
+        drop(shared);
         std::thread::park_timeout(period);
     }
 }

@@ -3,6 +3,19 @@
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
+use crate::config::MemoryConfig;
+
+/// The name of the cgroup controller.
+const MEMORY: &str = "memory";
+/// The files of a cgroup that limit its memory. At `memory.high`, the kernel throttles all processes instead of killing
+/// one. In cgroup v1, `memory.stat` has the lowest limit of all ancestors, including those that a container hides.
+pub const MEMORY_LIMIT_FILES: [&str; 4] = [
+    "memory.max",
+    "memory.high",
+    "memory.limit_in_bytes",
+    "memory.stat",
+];
+
 /// The resources available to this process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Machine {
@@ -21,6 +34,8 @@ pub enum MemorySource {
     Machine,
     /// A cgroup's limit file.
     Cgroup(PathBuf),
+    /// The operator's setting.
+    Setting,
 }
 
 impl std::fmt::Display for MemorySource {
@@ -28,6 +43,7 @@ impl std::fmt::Display for MemorySource {
         match self {
             Self::Machine => write!(f, "the memory of this machine"),
             Self::Cgroup(file) => write!(f, "the memory limit in {}", file.display()),
+            Self::Setting => write!(f, "`limit-mb` in [memory]"),
         }
     }
 }
@@ -52,17 +68,46 @@ impl Machine {
             cpus,
         };
         // A cgroup's limit applies to all its descendants, so every ancestor must be checked.
-        limit_files(root, &MEMORY)
-            .into_iter()
-            .fold(machine, |least, file| match read_limit(root, &file) {
-                Some(bytes) if bytes < least.memory_bytes => Self {
-                    memory_bytes: bytes,
-                    memory_from: MemorySource::Cgroup(file),
-                    cpus,
-                },
-                _ => least,
-            })
+        // They are visited from the root, so that a limit is attributed to the cgroup that sets it.
+        let cgroups = cgroup_directories(root, MEMORY);
+        let files = MEMORY_LIMIT_FILES
+            .iter()
+            .flat_map(|name| cgroups.iter().rev().map(move |cgroup| cgroup.join(name)));
+        files.fold(machine, |least, file| {
+            let limit_bytes = read_limit(root, &file);
+            least.limited_to(limit_bytes, MemorySource::Cgroup(file))
+        })
     }
+
+    /// Applies the operator's limit, if that is lower.
+    #[must_use]
+    pub fn with_setting(self, config: MemoryConfig) -> Self {
+        self.limited_to(config.limit_bytes(), MemorySource::Setting)
+    }
+
+    fn limited_to(self, limit_bytes: Option<u64>, memory_from: MemorySource) -> Self {
+        match limit_bytes {
+            Some(memory_bytes) if memory_bytes < self.memory_bytes => Self {
+                memory_bytes,
+                memory_from,
+                ..self
+            },
+            _ => self,
+        }
+    }
+
+    /// The directories of this process's memory cgroup and of its ancestors, in that order. Some may not exist.
+    pub fn memory_cgroups() -> Vec<PathBuf> {
+        cgroup_directories(Path::new("/"), MEMORY)
+    }
+}
+
+/// Parses a limit file of a cgroup. Returns `None` if it sets no limit.
+pub fn parse_cgroup_limit(text: &str) -> Option<u64> {
+    let inherited = text
+        .lines()
+        .find_map(|line| line.strip_prefix("hierarchical_memory_limit "));
+    inherited.unwrap_or(text).trim().parse().ok()
 }
 
 /// Resolves an absolute system path under `root`.
@@ -71,7 +116,8 @@ pub(in crate::config) fn under(root: &Path, path: &Path) -> PathBuf {
 }
 
 fn processes_max(root: &Path) -> Option<u64> {
-    let mut files = limit_files(root, &PIDS);
+    let cgroups = cgroup_directories(root, "pids").into_iter();
+    let mut files: Vec<_> = cgroups.map(|cgroup| cgroup.join("pids.max")).collect();
     files.extend(["/proc/sys/kernel/pid_max", "/proc/sys/kernel/threads-max"].map(PathBuf::from));
     files.iter().filter_map(|file| read_limit(root, file)).min()
 }
@@ -87,23 +133,19 @@ fn memory_total_bytes(root: &Path) -> Option<u64> {
 
 /// Reads a limit file. Returns `None` if the file is missing or sets no limit.
 fn read_limit(root: &Path, file: &Path) -> Option<u64> {
-    fs::read_to_string(under(root, file))
-        .ok()?
-        .trim()
-        .parse()
-        .ok()
+    parse_cgroup_limit(&fs::read_to_string(under(root, file)).ok()?)
 }
 
-/// The files that may contain a controller's limit for this process, for both cgroup v1 and v2.
+/// The directories that may contain a controller's limits for this process, for both cgroup v1 and v2.
 ///
 /// In a container, the mount's root is often this process's own cgroup, while `/proc/self/cgroup` still reports the
 /// host's path. The list therefore covers every ancestor from the reported path up to the mount point. Files that do
 /// not exist impose no limit.
-fn limit_files(root: &Path, controller: &Controller) -> Vec<PathBuf> {
+fn cgroup_directories(root: &Path, controller: &str) -> Vec<PathBuf> {
     let read = |path: &str| fs::read_to_string(under(root, Path::new(path))).unwrap_or_default();
     let cgroups = read("/proc/self/cgroup");
     let mounts = read("/proc/self/mountinfo");
-    let mut files = Vec::new();
+    let mut directories = Vec::new();
     for mount in mounts
         .lines()
         .filter_map(|line| Mount::parse(line, controller))
@@ -115,7 +157,7 @@ fn limit_files(root: &Path, controller: &Controller) -> Vec<PathBuf> {
             let ours = if mount.is_v2 {
                 controllers.is_empty()
             } else {
-                controllers.split(',').any(|name| name == controller.name)
+                controllers.split(',').any(|name| name == controller)
             };
             ours.then_some(path)
         });
@@ -125,69 +167,39 @@ fn limit_files(root: &Path, controller: &Controller) -> Vec<PathBuf> {
             path = PathBuf::from("/");
         }
         for ancestor in path.ancestors() {
-            files.push(under(&mount.point, ancestor).join(mount.file));
+            directories.push(under(&mount.point, ancestor));
         }
     }
-    files
+    directories
 }
 
 /// The `memory.oom.group` files, which control whether an OOM kill terminates every process in the cgroup.
 pub(in crate::config) fn memory_group_files(root: &Path) -> Vec<PathBuf> {
-    let limits = limit_files(root, &MEMORY).into_iter();
-    limits
-        .filter(|file| file.ends_with(MEMORY.v2_file))
-        .map(|file| file.with_file_name("memory.oom.group"))
+    let cgroups = cgroup_directories(root, MEMORY).into_iter();
+    cgroups
+        .map(|cgroup| cgroup.join("memory.oom.group"))
         .collect()
 }
-
-/// A cgroup controller and the files that hold its limit.
-struct Controller {
-    name: &'static str,
-    v1_file: &'static str,
-    v2_file: &'static str,
-}
-
-const MEMORY: Controller = Controller {
-    name: "memory",
-    v1_file: "memory.limit_in_bytes",
-    v2_file: "memory.max",
-};
-const PIDS: Controller = Controller {
-    name: "pids",
-    v1_file: "pids.max",
-    v2_file: "pids.max",
-};
 
 /// A mounted cgroup hierarchy that can have a given controller.
 struct Mount {
     point: PathBuf,
     is_v2: bool,
-    file: &'static str,
 }
 
 impl Mount {
     /// Parses a `mountinfo` line such as `35 31 0:32 / /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory`.
-    fn parse(line: &str, controller: &Controller) -> Option<Self> {
+    fn parse(line: &str, controller: &str) -> Option<Self> {
         let (mount, filesystem) = line.split_once(" - ")?;
         let point = mount.split(' ').nth(4)?.replace("\\040", " ");
         let mut filesystem = filesystem.split(' ');
         let kind = filesystem.next()?;
-        let file = match kind {
-            "cgroup2" => controller.v2_file,
-            "cgroup"
-                if filesystem
-                    .nth(1)?
-                    .split(',')
-                    .any(|option| option == controller.name) =>
-            {
-                controller.v1_file
-            }
-            _ => return None,
-        };
-        Some(Self {
+        let is_v2 = kind == "cgroup2";
+        let mut options = filesystem.nth(1).unwrap_or_default().split(',');
+        let has_controller = kind == "cgroup" && options.any(|option| option == controller);
+        (is_v2 || has_controller).then(|| Self {
             point: PathBuf::from(point),
-            is_v2: kind == "cgroup2",
-            file,
+            is_v2,
         })
     }
 }
@@ -281,6 +293,25 @@ mod tests {
         let fake = FakeSystem::new("4:memory:/docker/0123abcd\n", V1);
         fake.write("/sys/fs/cgroup/memory/memory.limit_in_bytes", "536870912\n");
         assert_eq!(fake.read().memory_bytes, GIB / 2);
+    }
+
+    #[test]
+    fn throttling_limits_hidden_parents_and_the_setting_count() {
+        let v2 = FakeSystem::new("0::/node.service\n", V2);
+        v2.write("/sys/fs/cgroup/node.service/memory.max", "4294967296\n");
+        v2.write("/sys/fs/cgroup/node.service/memory.high", "1073741824\n");
+        v2.write("/sys/fs/cgroup/node.service/memory.stat", "anon 5\n");
+        assert_eq!(v2.read().memory_bytes, GIB);
+
+        let v1 = FakeSystem::new("4:memory:/ecs/task/container\n", V1);
+        let stat = "cache 5\nhierarchical_memory_limit 2147483648\nhierarchical_memsw_limit 7\n";
+        v1.write("/sys/fs/cgroup/memory/memory.stat", stat);
+        assert_eq!(v1.read().memory_bytes, 2 * GIB);
+
+        for (limit_mb, memory_bytes) in [(512, GIB / 2), (4096, 2 * GIB)] {
+            let config = toml::from_str(&format!("limit-mb = {limit_mb}")).unwrap();
+            assert_eq!(v1.read().with_setting(config).memory_bytes, memory_bytes);
+        }
     }
 
     #[test]

@@ -103,7 +103,7 @@ fn default_warm_mb(machine: &Machine) -> u64 {
     let memory_mb = machine.memory_bytes >> 20;
     let warm_mb = memory_mb / 4 * 3;
     let warm_mb = match machine.memory_from {
-        MemorySource::Cgroup(_) => warm_mb,
+        MemorySource::Cgroup(_) | MemorySource::Setting => warm_mb,
         // Other programs may want the memory of a machine.
         MemorySource::Machine => warm_mb.min(SHARED_MACHINE_WARM_MB.max(memory_mb / 3)),
     };

@@ -558,7 +558,7 @@ pub const QUOTA_HINT: &str = Hint::ShowQuotas.http();
 
 /// The hint for a full disk.
 pub const DISK_FULL_HINT: &str = "an operator must free disk space or lower --disk-free-min-mb; to free space, \
-    delete sessions, tasks or tags and then run `mcp-v8 admin reclaim`; if deletions fail too, run it first";
+    delete sessions, tasks or tags and then run `mcp-v8 admin reclaim`";
 
 /// Returns the hint for a session error code, worded for HTTP callers. [`common::hint`] adapts it for MCP and the CLI.
 pub fn hint(code: ErrorCode) -> Option<&'static str> {

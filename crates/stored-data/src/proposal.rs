@@ -1,14 +1,20 @@
 //! Proposes a command to the cluster, and separates a refusal from the other outcomes.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use base::names::Writer;
-use cluster::node::{Cluster, ProposeError};
+use cluster::node::{Cluster, Committed, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{DeleteTag, Refused};
 use common::caller::Caller;
 use futures::future::BoxFuture;
+
+use crate::blobs::release_reserves;
+
+/// The time in which the leader learns that its followers have released their reserves of disk space.
+const RESERVE_WAIT: Duration = Duration::from_secs(3);
+const RESERVE_RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// A command that has not been sent yet.
 #[must_use]
@@ -101,6 +107,8 @@ impl<'a> Proposal<'a> {
                 cluster
                     .propose_unless_isolated(*command, writer, deadline)
                     .await?
+            } else if makes_room(&command) {
+                Box::pin(propose_on_reserve(cluster, &command, writer, deadline)).await?
             } else {
                 cluster.propose(*command, writer, deadline).await?
             };
@@ -118,5 +126,46 @@ impl<'a> Proposal<'a> {
             }
             Ok(Verdict { index, result })
         })
+    }
+}
+
+/// Whether a person needs this command in order to free disk space.
+fn makes_room(command: &Kind) -> bool {
+    matches!(
+        command,
+        Kind::DeleteSession(_)
+            | Kind::DeleteTemplate(_)
+            | Kind::DeleteTask(_)
+            | Kind::DeleteAgent(_)
+            | Kind::PurgeHeaps(_)
+            | Kind::CancelTask(_)
+            | Kind::CancelAgent(_)
+            | Kind::BeginErasure(_)
+    ) || matches!(command, Kind::DeleteTag(delete) if !delete.name.is_empty())
+}
+
+/// Proposes a command for which full disks release their reserves. They do not do so earlier, because whatever has
+/// filled them would take that space too.
+async fn propose_on_reserve(
+    cluster: &Cluster,
+    command: &Kind,
+    writer: Writer<'_>,
+    deadline: Instant,
+) -> Result<Committed, ProposeError> {
+    let mut released: Option<Instant> = None;
+    loop {
+        match (
+            cluster.propose(command.clone(), writer, deadline).await,
+            released,
+        ) {
+            (Err(ProposeError::DiskFull), None) => {
+                release_reserves(cluster).await;
+                released = Some(Instant::now());
+            }
+            (Err(ProposeError::DiskFull), Some(since)) if since.elapsed() < RESERVE_WAIT => {
+                tokio::time::sleep(RESERVE_RETRY_PAUSE).await;
+            }
+            (outcome, _) => return outcome,
+        }
     }
 }

@@ -115,6 +115,36 @@ async fn a_node_without_inodes_refuses_writes_restarts_and_recovers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_without_inodes_deletes_a_session() {
+    let mut fleet = Fleet::three_nodes_unstarted();
+    let directories = Vec::from_iter(fleet.members.iter().map(|it| it.directory.clone()));
+    let mounts = directories.iter().map(|directory| mount(directory, 2000));
+    let Some(_unmounts) = mounts.collect::<Option<Vec<_>>>() else {
+        return;
+    };
+    fleet.start_all().await;
+    create_session(&fleet, "deleted").await;
+    for directory in &directories {
+        leave_inodes(directory, 0);
+    }
+    wait_until("all disks to be full", async || {
+        let status = fleet.status().await;
+        (0..3).all(|index| status["nodes"][index]["disk"] == "full")
+    })
+    .await;
+
+    let url = fleet.members[1].url("/api/sessions/deleted");
+    let deleted = fleet.client.delete(url).send().await.unwrap();
+    assert!(deleted.status().is_success(), "{:?}", deleted.text().await);
+    let (status, _) = fleet.get(1, "/api/sessions/deleted").await;
+    assert_eq!(status, StatusCode::NOT_FOUND);
+    fleet.admin_ok(&["reclaim"]).await;
+    for index in 0..3 {
+        fleet.kill(index);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_forecast_follows_the_inodes() {
     let mut fleet = single_node();
     let directory = fleet.members[0].directory.clone();

@@ -12,6 +12,8 @@ const SAMPLE_PERIOD: Duration = Duration::from_secs(5);
 /// The trend covers at least 30 s, and at most 6 hours, in which the log and the garbage shrink several times.
 const SAMPLES_MIN: usize = 7;
 const SAMPLES_MAX: usize = 4320;
+/// A shorter trend looks ahead only by this multiple of its length, because it may be a burst such as a node's set-up.
+const HORIZON_FACTOR: u64 = 8;
 /// The usage is measured each time that the uptime has doubled, and at least this often.
 const USAGE_PERIOD_MAX: Duration = Duration::from_secs(3600);
 /// The leader scans the state for the largest sessions only if less time than this is left.
@@ -57,7 +59,8 @@ pub(in crate::node) async fn forecast_loop(core: Arc<Core>) {
         let full_in_secs = bytes_low_in_secs
             .into_iter()
             .chain(inodes_low_in_secs)
-            .min();
+            .min()
+            .filter(|secs| bytes.reaches(*secs));
         if Instant::now() >= usage_due {
             let measuring = Instant::now();
             let is_leader = core
@@ -80,6 +83,7 @@ pub(in crate::node) async fn forecast_loop(core: Arc<Core>) {
         }
         core.disk.0.forecast.send_replace(Some(DiskForecast {
             full_in_secs,
+            partial_secs: bytes.partial_secs(),
             inodes_low_in_secs,
             inodes_per_hour: inodes_per_sec.map(|rate| (rate * 3600.0) as i64),
             bytes_per_hour: (bytes_per_sec * 3600.0) as i64,
@@ -101,6 +105,18 @@ impl Trend {
         }
         self.0.push_back((time.as_secs_f64(), free as f64));
         (self.0.len() >= SAMPLES_MIN).then(|| -slope(&self.0))
+    }
+
+    /// The time that the samples cover, unless they are complete.
+    fn partial_secs(&self) -> Option<u64> {
+        let ((first, _), (last, _)) = (self.0.front()?, self.0.back()?);
+        (self.0.len() < SAMPLES_MAX).then_some((last - first) as u64)
+    }
+
+    /// Whether the samples justify a statement about a time this far ahead.
+    fn reaches(&self, ahead_secs: u64) -> bool {
+        self.partial_secs()
+            .is_none_or(|secs| ahead_secs <= secs * HORIZON_FACTOR)
     }
 }
 
@@ -130,6 +146,19 @@ fn slope(points: &VecDeque<(f64, f64)>) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_burst_on_a_new_node_gives_no_early_date() {
+        let mut trend = Trend::default();
+        for sample in 0..SAMPLES_MAX as u32 {
+            let free = (20_u64 << 30) - (u64::from(sample.min(10)) << 27);
+            if let Some(bytes_per_sec) = trend.record(SAMPLE_PERIOD * sample, free) {
+                let ahead_secs = (free as f64 / bytes_per_sec) as u64;
+                assert!(!trend.reaches(ahead_secs) || ahead_secs > 30 * 86_400);
+            }
+        }
+        assert!(trend.reaches(u64::MAX));
+    }
 
     #[test]
     fn a_sawtooth_does_not_hide_the_trend() {

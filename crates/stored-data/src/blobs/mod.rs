@@ -63,6 +63,7 @@ pub use self::pack::{PACK_BYTES_MAX, Pack, PackContents, PackEncoding};
 pub use self::pin::CollectionPin;
 pub use self::pin::PinError;
 pub use self::reclaim::ReclaimResult;
+pub(crate) use self::reclaim::release_reserves;
 use self::reference_guard::PendingReferences;
 pub use self::reference_guard::ReferenceGuard;
 pub use self::remote::chunks;

@@ -11,7 +11,7 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::node::{DiskLevel, ProposeError};
+use cluster::node::{Cluster, DiskLevel, MemberStatus, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{
@@ -62,6 +62,39 @@ struct ReclaimMember {
     mark_ms: Result<u64, String>,
 }
 
+/// Lets every member accept space-freeing writes even on a full disk. Returns each member's current time.
+pub(crate) async fn release_reserves(
+    cluster: &Cluster,
+) -> Vec<(MemberStatus, Result<u64, remote::RemoteError>)> {
+    let members = cluster.status().members.into_iter();
+    let members = members.map(|member| async move {
+        let mark_ms = match member.alive {
+            true if cluster.node() == Some(member.node) => Ok(release_own_reserve(cluster).await),
+            true => {
+                let begun = async {
+                    let mut client = remote::client(cluster, member.node)?;
+                    let started = client.begin_reclaim(BeginReclaimRequest {}).await?;
+                    Ok::<_, remote::RemoteError>(started.into_inner().mark_ms)
+                };
+                let begun = tokio::time::timeout(BEGIN_TIMEOUT, begun).await;
+                begun.unwrap_or(Err(remote::RemoteError::Silent))
+            }
+            false => Err(remote::RemoteError::Unreachable),
+        };
+        (member, mark_ms)
+    });
+    join_all(members).await
+}
+
+async fn release_own_reserve(cluster: &Cluster) -> u64 {
+    if cluster.disk_level() != DiskLevel::Roomy
+        && let Err(error) = cluster.release_disk_reserve().await
+    {
+        tracing::warn!(%error, "failed to release the reserved disk space");
+    }
+    now_ms()
+}
+
 impl Blobs {
     /// Returns a guard to hold from before storing blobs until the command that references them is written.
     pub fn reference_guard(&self) -> ReferenceGuard {
@@ -99,26 +132,8 @@ impl Blobs {
     }
 
     async fn begin_everywhere(&self) -> Result<Vec<ReclaimMember>, Error> {
-        let cluster = &self.0.cluster;
-        let members = cluster.status().members.into_iter();
-        let members = members.map(|member| async move {
-            let mark_ms = match member.alive {
-                true if cluster.node() == Some(member.node) => Ok(self.begin_here().await),
-                true => {
-                    let participants = async {
-                        let mut client = remote::client(cluster, member.node)?;
-                        let started = client.begin_reclaim(BeginReclaimRequest {}).await?;
-                        Ok::<_, remote::RemoteError>(started.into_inner().mark_ms)
-                    };
-                    let participants = tokio::time::timeout(BEGIN_TIMEOUT, participants).await;
-                    participants.unwrap_or(Err(remote::RemoteError::Silent))
-                }
-                false => Err(remote::RemoteError::Unreachable),
-            };
-            (member, mark_ms)
-        });
         let mut participants = Vec::new();
-        for (member, mark_ms) in join_all(members).await {
+        for (member, mark_ms) in release_reserves(&self.0.cluster).await {
             if matches!(&mark_ms, Err(remote::RemoteError::Status(it)) if it.code() == Code::Unimplemented)
             {
                 let node = member.name;
@@ -236,13 +251,7 @@ impl Blobs {
 
     /// Lets this node accept space-freeing writes even on a full disk, and returns its current time as the mark.
     pub async fn begin_here(&self) -> u64 {
-        let cluster = &self.0.cluster;
-        if cluster.disk_level() != DiskLevel::Roomy
-            && let Err(error) = cluster.release_disk_reserve().await
-        {
-            tracing::warn!(%error, "failed to release the reserved disk space");
-        }
-        now_ms()
+        release_own_reserve(&self.0.cluster).await
     }
 
     /// Waits until this node's pending commands that reference blobs have been written.

@@ -11,7 +11,8 @@ const YEAR_SECS: u64 = 365 * 86_400;
 /// The trend of a node's disk over the last six hours.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct DiskForecastBody {
-    /// Time until writes are refused; `null` unless the free bytes or inodes are shrinking.
+    /// Time until writes are refused; `null` unless the free bytes or inodes are shrinking. In a node's first six hours,
+    /// also `null` if that time is more than eight times its uptime.
     full_in_secs: Option<u64>,
     /// Growth of the used space, including that of other programs.
     bytes_per_hour: i64,
@@ -47,7 +48,13 @@ impl From<&DiskForecast> for DiskForecastBody {
                 rough_duration(secs),
                 forecast.bytes_per_hour >> 20
             ),
-            _ => "not full within a year".to_owned(),
+            _ => match forecast.partial_secs {
+                Some(secs) => format!(
+                    "no forecast yet, after {} of measurements",
+                    rough_duration(secs)
+                ),
+                None => "not full within a year".to_owned(),
+            },
         };
         for (title, users) in [
             ("parts", &forecast.largest_parts),

@@ -344,9 +344,18 @@ impl Tasks {
         }
         let task: TaskBody = parse(&reply)?;
         let exit = self.print_details(&task)?;
-        let note = task.signals_kept.map_or_else(String::new, |count| {
-            format!("; it has not asked for {count} of its signals yet, which stay buffered, so check the name if it keeps waiting")
-        });
+        // A signal that the task waits for wakes it. One that is merely early is no reason for a remark.
+        let parked = task.waiting.iter().filter(|waiting| waiting.parked);
+        let awaited = Vec::from_iter(parked.flat_map(|it| &it.signals).map(|ask| &ask.name));
+        let is_unexpected = task.signals_kept.is_some() && awaited.iter().all(|it| *it != name);
+        let note = match awaited.first() {
+            Some(other) if is_unexpected => {
+                format!(
+                    "; it waits for {other:?}, so this signal stays buffered until it asks for {name:?}"
+                )
+            }
+            _ => String::new(),
+        };
         let id = &task.task_id;
         eprintln!("mcp-v8: the signal {name:?} was delivered to task {id}{note}");
         Ok(exit)

@@ -94,10 +94,11 @@ pub fn write_details(task: &TaskBody, out: &mut dyn io::Write) -> io::Result<()>
         writeln!(out, "line      {line}")?;
     }
     if let Some(count) = task.signals_kept {
-        writeln!(
-            out,
-            "signals   {count} buffered that the task has not asked for; they do not answer any question"
-        )?;
+        if task.status.is_final() {
+            writeln!(out, "signals   {count} never asked for")?;
+        } else {
+            writeln!(out, "signals   {count} buffered until the task asks")?;
+        }
     }
     for call in &task.unknown_calls {
         writeln!(

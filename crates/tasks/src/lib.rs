@@ -246,6 +246,7 @@ impl Tasks {
             None => None,
         };
         progress::warn_of_skipped_cleanup(&mut task);
+        progress::report_cancellation(&mut task);
         // A durable program may already have its result while it still waits for a timer or a call.
         if let Some(step) = step.filter(|_| !task.status.is_final())
             && let Ok(sessions) = self.inner.executions.sessions()

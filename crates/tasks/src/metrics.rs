@@ -15,17 +15,20 @@ pub struct TaskMetrics {
 pub(super) enum AttemptResult {
     Succeeded,
     Failed,
+    /// The task was cancelled, and the attempt has cleaned up.
+    Cancelled,
     /// The attempt did not run to completion, or the task was reassigned to another node.
     Lost,
 }
 
 impl AttemptResult {
-    const ALL: [Self; 3] = [Self::Succeeded, Self::Failed, Self::Lost];
+    const ALL: [Self; 4] = [Self::Succeeded, Self::Failed, Self::Cancelled, Self::Lost];
 
     fn as_str(self) -> &'static str {
         match self {
             Self::Succeeded => "succeeded",
             Self::Failed => "failed",
+            Self::Cancelled => "cancelled",
             Self::Lost => "lost",
         }
     }

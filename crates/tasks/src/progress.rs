@@ -105,6 +105,19 @@ pub(super) fn has_question(task: &TaskRecord) -> Result<bool, super::Error> {
     Ok(asks.any(|ask| !ask.question.is_empty()) && !super::record::status(task)?.is_final())
 }
 
+/// Reports the exception with which a cancellation ends a program as that cancellation. An error of the clean-up stays.
+pub(super) fn report_cancellation(task: &mut super::Task) {
+    if task.status == super::TaskStatus::Cancelled
+        && let Some(report) = &mut task.report
+        && let Some(error) = &mut report.error
+        && error.code == ErrorCode::ScriptError
+        && matches!(error.name.as_str(), "AbortError" | "CancelledError")
+    {
+        error.code = ErrorCode::Cancelled;
+        report.status = Status::Cancelled;
+    }
+}
+
 /// Adds a warning if a deadline, a forced cancellation or a lost node has stopped code that cleans up. No execution
 /// reports these endings.
 pub(super) fn warn_of_skipped_cleanup(task: &mut super::Task) {

@@ -335,6 +335,9 @@ pub(super) fn task(mut record: TaskRecord, nodes: &[NodeRecord]) -> Result<Task,
         record.run_at_ms = record.changed_ms;
     }
     let status = status(&record)?;
+    if status == TaskStatus::Cancelled {
+        discount_cancelled_attempt(&mut record);
+    }
     let progress = Progress::of(&record, status.is_final());
     let given = |text: String| (!text.is_empty()).then_some(text);
     let fence = TaskFence {
@@ -400,6 +403,16 @@ pub(super) fn task(mut record: TaskRecord, nodes: &[NodeRecord]) -> Result<Task,
         report: None,
         id: TaskId::of_record(&record.id),
     })
+}
+
+/// A cancellation ends a program by throwing, so the record has its last attempt among those that failed.
+fn discount_cancelled_attempt(record: &mut TaskRecord) {
+    let has_cleaned_up = record.program.as_ref().is_some_and(|it| it.cancelling);
+    let ended_ms = record.changed_ms;
+    let last = record
+        .failed_attempts
+        .pop_if(|attempt| has_cleaned_up && attempt.ended_ms == ended_ms);
+    record.failures = record.failures.saturating_sub(u32::from(last.is_some()));
 }
 
 #[cfg(test)]

@@ -244,12 +244,14 @@ async fn run_one(inner: Arc<Inner>, caller: Caller, task: TaskRecord, stop: Canc
     {
         return;
     }
+    let is_cancelled = program.as_ref().is_some_and(|it| it.cancelling);
     let task = TaskRecord { program, ..task };
     let _references = inner.blobs.reference_guard();
     let end = match ended {
         Ok((execution, begins)) => {
             if has_committed {
                 return inner.metrics.count_attempt(match execution.reply.status {
+                    _ if is_cancelled => AttemptResult::Cancelled,
                     Status::Completed => AttemptResult::Succeeded,
                     _ => AttemptResult::Failed,
                 });
@@ -295,6 +297,7 @@ async fn run_one(inner: Arc<Inner>, caller: Caller, task: TaskRecord, stop: Canc
     inner
         .metrics
         .count_attempt(match (end.succeeded, end.lost) {
+            (_, false) if is_cancelled => AttemptResult::Cancelled,
             (true, _) => AttemptResult::Succeeded,
             (_, true) => AttemptResult::Lost,
             _ => AttemptResult::Failed,

@@ -68,9 +68,29 @@ async fn commands_describe_a_signal_and_a_fork() {
     let url = scene.fleet.members[0].url("");
     let arguments = ["task", "signal", &id, "typo", "--url", &url];
     let sent = super::run(super::program().args(arguments)).await;
-    let confirmation = format!("the signal \"typo\" was delivered to task {id}; it has not asked");
+    let confirmation =
+        format!("the signal \"typo\" was delivered to task {id}; it waits for \"go\"");
     assert!(sent.err.contains(&confirmation), "{sent:?}");
     assert_eq!(sent.out.trim(), scene.command(&["task", "show", &id]).await);
+
+    scene.command(&["task", "cancel", &id]).await;
+    let shown = scene.command(&["task", "show", &id]).await;
+    assert!(shown.contains("1 started, 0 failed"), "{shown}");
+    assert!(shown.contains("is cancelled (cancelled)"), "{shown}");
+    let timeline = scene.command(&["task", "timeline", &id]).await;
+    assert!(!timeline.contains("failed"), "{timeline}");
+
+    // Neither an early signal nor an awaited one is remarkable.
+    let id = scene
+        .start_task("await sleep('1d'); await signal('go')")
+        .await;
+    let other = scene.start_task("await signal('go')").await;
+    scene.wait_until_parked(&other).await;
+    for id in [id, other] {
+        let arguments = ["task", "signal", &id, "go", "--url", &url];
+        let sent = super::run(super::program().args(arguments)).await;
+        assert!(sent.err.trim_end().ends_with(&id), "{sent:?}");
+    }
 }
 
 #[tokio::test]

@@ -7,7 +7,8 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use common::caller::Caller;
 use common::error_code::ErrorCode;
-use runs::run::{ExecutionId, ListPage, OutputQuery, Status};
+use runs::executions::{ExecutionQuery, MalformedCursor};
+use runs::run::{ExecutionId, OutputQuery, Status};
 use serde::Deserialize;
 use service::Services;
 use utoipa::IntoParams;
@@ -57,7 +58,7 @@ pub struct ListQuery {
     limit: Option<u64>,
     /// Return only executions with this status.
     status: Option<Status>,
-    /// List the executions of this node (name or id) instead of the node that receives the request.
+    /// List only the executions of this node (name or id).
     node: Option<String>,
 }
 
@@ -112,7 +113,7 @@ pub fn execution_id(text: &str) -> Result<ExecutionId, Problem> {
 
 /// List executions.
 ///
-/// Returns the executions that one node still retains, newest first, without their results or output.
+/// Returns the executions that the nodes still retain, newest first, without their results or output.
 #[utoipa::path(
     get,
     path = "/api/executions",
@@ -132,23 +133,17 @@ pub async fn list(
         Some(cursor) => Some(
             cursor
                 .parse()
-                .map_err(|error: runs::run::MalformedCursor| {
-                    Problem::invalid("cursor", error.to_string())
-                })?,
+                .map_err(|error: MalformedCursor| Problem::invalid("cursor", error.to_string()))?,
         ),
     };
     let limit = validate_range("limit", query.limit, LIST_LIMIT, LIST_LIMIT_MAX)?;
-    let page = ListPage {
+    let query = ExecutionQuery {
         after,
         limit: limit as usize,
         status: query.status,
-        owner: None,
+        node: query.node,
     };
-    let list = state
-        .executions
-        .list(&caller, page, query.node.as_deref())
-        .await?;
-    Ok(Json(list.into()))
+    Ok(Json(state.executions.list(&caller, query).await?.into()))
 }
 
 /// Get an execution.

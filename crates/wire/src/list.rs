@@ -1,6 +1,7 @@
 //! JSON bodies for listing and cancelling executions.
 
-use runs::run::{Execution, ExecutionId, ExecutionList, Status};
+use runs::executions::ExecutionPage;
+use runs::run::{Execution, ExecutionId, Status};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -49,6 +50,9 @@ pub struct ExecutionListBody {
     /// Pass as `cursor` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
+    /// Nodes that did not answer, and whose executions are missing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_nodes: Vec<String>,
 }
 
 /// The response to a cancel request.
@@ -98,8 +102,8 @@ impl From<Execution> for ExecutionSummary {
     }
 }
 
-impl From<ExecutionList> for ExecutionListBody {
-    fn from(list: ExecutionList) -> Self {
+impl From<ExecutionPage> for ExecutionListBody {
+    fn from(list: ExecutionPage) -> Self {
         Self {
             executions: list
                 .executions
@@ -107,6 +111,7 @@ impl From<ExecutionList> for ExecutionListBody {
                 .map(ExecutionSummary::from)
                 .collect(),
             next_cursor: list.next.map(|cursor| cursor.to_string()),
+            missing_nodes: list.missing_nodes,
         }
     }
 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use rmcp::model::CallToolResult;
-use runs::executions::Executions;
-use runs::run::{ExecutionList, ListPage, OutputPage, OutputQuery, Status};
+use runs::executions::{ExecutionPage, ExecutionQuery, Executions};
+use runs::run::{OutputPage, OutputQuery, Status};
 use serde_json::Value;
 use wire::{ExecutionListBody, OutputBody};
 
@@ -132,13 +132,13 @@ pub(super) async fn list(
         .unwrap_or(LIST_DEFAULT);
     let after = arguments.parsed("cursor")?;
     arguments.finish()?;
-    let page = ListPage {
+    let query = ExecutionQuery {
         after,
         limit: usize::try_from(limit.max(1)).unwrap_or(usize::MAX),
         status,
-        owner: None,
+        node: None,
     };
-    let list = executions.list(&arguments.caller, page, None).await?;
+    let list = executions.list(&arguments.caller, query).await?;
     let text = list_text(&list);
     Ok(reply::of_body(text, &ExecutionListBody::from(list)))
 }
@@ -154,7 +154,7 @@ fn status(name: String) -> Result<Status, ArgumentError> {
     })
 }
 
-fn list_text(list: &ExecutionList) -> String {
+fn list_text(list: &ExecutionPage) -> String {
     let mut lines: Vec<String> = list
         .executions
         .iter()
@@ -177,6 +177,10 @@ fn list_text(list: &ExecutionList) -> String {
         .collect();
     if lines.is_empty() {
         lines.push("no executions".to_owned());
+    }
+    if !list.missing_nodes.is_empty() {
+        let nodes = list.missing_nodes.join(", ");
+        lines.push(format!("[incomplete: no list from {nodes}]"));
     }
     if let Some(next) = &list.next {
         lines.push(format!("[more: cursor {next}]"));

@@ -48,6 +48,29 @@ async fn any_node_serves_remote_execution() {
         let (_, list) = fleet.get(index, "/api/executions?node=n1").await;
         assert_eq!(list["executions"][0]["execution_id"], id.as_str());
     }
+    // Every node gives the same pages, of the runs of all nodes.
+    let mut expected = vec![id];
+    for index in [1, 2, 2, 0, 1] {
+        let id = submit(&fleet, index, "1").await;
+        fleet
+            .get(index, &format!("/api/executions/{id}?wait=10"))
+            .await;
+        expected.insert(0, id);
+    }
+    let (mut listed, mut cursor) = (Vec::new(), String::new());
+    for index in (0..3).cycle() {
+        let (_, page) = fleet
+            .get(index, &format!("/api/executions?limit=2{cursor}"))
+            .await;
+        assert!(page["missing_nodes"].is_null(), "{page}");
+        let executions = page["executions"].as_array().expect("a list").iter();
+        listed.extend(executions.map(|execution| execution["execution_id"].clone()));
+        match page["next_cursor"].as_str() {
+            Some(next) => cursor = format!("&cursor={next}"),
+            None => break,
+        }
+    }
+    assert_eq!(listed, expected);
     let (status, problem) = fleet.get(0, "/api/executions?node=nobody").await;
     assert_eq!(
         (status.as_u16(), &problem["code"]),

@@ -8,12 +8,14 @@
 //! * `python`: waits for the Python template, or finds a node that has Python.
 //! * `draining`: lets a node finish the runs that it has accepted.
 //! * `location`: locates an execution from its id; `remote`: queries the node that has it.
+//! * `listing`: merges the nodes' lists of executions.
 //! * `stream`: runs a request and streams its events.
 
 mod contributors;
 mod delivery;
 mod draining;
 mod handover;
+mod listing;
 mod location;
 mod peer_activity;
 mod placement;
@@ -30,23 +32,21 @@ use std::time::{Duration, Instant};
 use base::erased::boxed;
 use cluster::node::Cluster;
 use cluster::state::Feature;
-use common::caller::{Caller, Owner, Scope};
+use common::caller::{Caller, Owner};
 pub use common::forwarding::{CODE, ERRNO, EXACT_CODE, MESSAGE_BYTES_MAX};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
 use sessions::{HeapId, SessionId, Sessions};
 use tokio_util::task::TaskTracker;
 
+pub use self::listing::{ExecutionCursor, ExecutionPage, ExecutionQuery, MalformedCursor};
 use self::location::ExecutionLocation;
 use self::peer_activity::PeerActivity;
 use self::placement::Placement;
 use self::remote::Remote;
 pub use self::stream::RunEvents;
 use super::client_calls::ClientCalls;
-use super::run::{
-    Error, Event, Execution, ExecutionId, ExecutionList, ListPage, OutputPage, OutputQuery, Runs,
-    Status,
-};
+use super::run::{Error, Event, Execution, ExecutionId, OutputPage, OutputQuery, Runs, Status};
 
 /// The execution service, which covers local and remote executions. Cheap to clone.
 #[derive(Clone)]
@@ -249,38 +249,6 @@ impl Executions {
         match self.remote_for(caller, id).await? {
             Some(remote) => Box::pin(remote.follow(caller, id, seq)).await,
             None => Ok(boxed(self.runs.events_after(id, seq)?)),
-        }
-    }
-
-    /// Lists the executions of one node, newest first. `node` defaults to this node.
-    ///
-    /// # Errors
-    /// Fails if the node does not exist or does not answer.
-    #[boxed]
-    pub async fn list(
-        &self,
-        caller: &Caller,
-        page: ListPage,
-        node: Option<&str>,
-    ) -> Result<ExecutionList, Error> {
-        let page = ListPage {
-            owner: match caller.scope() {
-                Scope::All => None,
-                Scope::One(owner) => Some(owner.clone()),
-            },
-            ..page
-        };
-        let node = node.map(|name| location::resolve_node(&self.cluster, name));
-        match node.transpose()?.flatten() {
-            // All executions on a node that predates owners belong to `admin`, which this query does not cover.
-            Some(node) if page.owner.is_some() && !self.supports_owners(node) => {
-                Ok(ExecutionList {
-                    executions: Vec::new(),
-                    next: None,
-                })
-            }
-            None => Ok(self.runs.list(page)),
-            Some(node) => Remote::to(&self.cluster, node)?.list(caller, page).await,
         }
     }
 }

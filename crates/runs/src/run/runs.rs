@@ -32,7 +32,7 @@ use super::record::{ExecutionEnd, ExecutionRecord};
 use super::registry::Registry;
 use super::{
     Commands, CommandsError, Error, Event, Execution, ExecutionId, ExecutionList, ExecutionRequest,
-    Language, ListPage, OutputPage, OutputQuery, RunStats, Status, events, outcome,
+    Language, ListCursor, ListPage, OutputPage, OutputQuery, RunStats, Status, events, outcome,
 };
 use crate::client_grants::{ClientGrants, Grant, GrantError};
 use crate::metrics;
@@ -354,6 +354,7 @@ impl Runs {
         records.retain(|record| page.owner.is_none() || !self.is_of_moved_chat(record));
         ExecutionList {
             executions: records.iter().map(|record| record.summary()).collect(),
+            cursors: Vec::from_iter(records.iter().map(|record| ListCursor(record.order + 1))),
             next,
         }
     }

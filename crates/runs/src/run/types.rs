@@ -226,35 +226,18 @@ pub struct ListPage {
 
 /// A position in the list of executions. It stays valid as executions are added and evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ListCursor(pub(super) u64);
+pub struct ListCursor(pub(crate) u64);
 
-impl std::fmt::Display for ListCursor {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "c{}", self.0)
-    }
-}
-
-impl std::str::FromStr for ListCursor {
-    type Err = MalformedCursor;
-
-    fn from_str(text: &str) -> Result<Self, MalformedCursor> {
-        let order = text.strip_prefix('c').and_then(|order| order.parse().ok());
-        order.map(Self).ok_or(MalformedCursor)
-    }
-}
-
-/// The text is not a valid list cursor.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("invalid cursor: pass the cursor from the previous page unchanged")]
-pub struct MalformedCursor;
-
-/// A page of executions, newest first.
+/// A page of one node's executions, newest first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ExecutionList {
     /// The executions, without their results and output.
     pub executions: Vec<Execution>,
     /// The cursor of the next page, or `None` on the last page.
     pub next: Option<ListCursor>,
+    /// For each execution, the cursor of a page that starts with it. Release 0.7.0 sends none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cursors: Vec<ListCursor>,
 }
 
 /// An item in the event stream of an execution.

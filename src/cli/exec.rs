@@ -46,11 +46,12 @@ pub async fn exec(args: ExecArgs) -> anyhow::Result<Exit> {
         Err(error) => return Ok(usage_error(&error)),
     };
     let script = args.script.read(args.source.as_deref());
-    let script =
-        match script.and_then(|script| Ok(script.validate(project.source.language.into())?)) {
-            Ok(script) => script,
-            Err(error) => return Ok(usage_error(&format!("{error:#}"))),
-        };
+    let script = match script
+        .and_then(|script| Ok(script.validate(project.source.language.into(), input.as_deref())?))
+    {
+        Ok(script) => script,
+        Err(error) => return Ok(usage_error(&format!("{error:#}"))),
+    };
     for warning in &project.warnings {
         eprintln!("mcp-v8: {warning}");
     }

@@ -273,7 +273,7 @@ impl ExecutionRequestBody {
             files: has_files.then(|| Arc::new(files)),
             code: self.code,
             language,
-            script: script.validate(language)?,
+            script: script.validate(language, self.input.as_deref())?,
             client_tools: ClientTools::validate(self.tools.unwrap_or_default(), language)?,
             input: self.input,
             template: template(self.template, self.heap.as_deref())?,

@@ -119,7 +119,7 @@ pub(super) async fn call(
         language: Language::Bash,
         files,
         script: script
-            .validate(Language::Bash)
+            .validate(Language::Bash, None)
             .map_err(ValidationError::from)?,
         target: target(caller, session, None)?,
         template,

@@ -113,6 +113,7 @@ async fn options_apply_to_one_run_through_every_interface() {
             "env",
         ),
         (bash_with("s", "true", json!({"cwd": ""})), "cwd"),
+        (bash_with("s", "true", json!({"input": {"a": 1}})), "input"),
     ] {
         let (_, problem) = shell.node.exec(request).await;
         assert_eq!(

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 
 use super::protocol::Events;
 use crate::run::streams::SeparateStreams;
@@ -46,6 +47,9 @@ pub enum ScriptOptionsError {
         "in a task, `separate_output` applies only to the language `bash`; use a run, or write to files"
     )]
     SeparateOutputInTask,
+    /// A script has `input`, which it could not read.
+    #[error("a `bash` script cannot read `input`; pass the value in `stdin`, `env` or a file")]
+    Input,
     /// The named variable is invalid.
     #[error(
         "`env` has the invalid variable {0:?}: a name must not be empty or contain `=`, and NUL is not allowed"
@@ -66,6 +70,7 @@ impl ScriptOptionsError {
             Self::Language(field) => field,
             Self::Variable(_) | Self::EnvTooLarge => "env",
             Self::Directory => "cwd",
+            Self::Input => "input",
             Self::SeparateOutputInTask => "separate_output",
         }
     }
@@ -76,7 +81,14 @@ impl ScriptOptions {
     ///
     /// # Errors
     /// An option is invalid, or does not apply to the language.
-    pub fn validate(self, language: Language) -> Result<Option<Arc<Self>>, ScriptOptionsError> {
+    pub fn validate(
+        self,
+        language: Language,
+        input: Option<&RawValue>,
+    ) -> Result<Option<Arc<Self>>, ScriptOptionsError> {
+        if language == Language::Bash && input.is_some_and(|json| json.get() != "null") {
+            return Err(ScriptOptionsError::Input);
+        }
         if self == Self::default() {
             return Ok(None);
         }

@@ -178,6 +178,7 @@ async fn lock_if_owned(
     if !is_own_directory(path) {
         return Err(DirectoryLockError::Io {
             path: path.to_owned(),
+            file: None,
             source: std::io::Error::other("it is a symbolic link or belongs to another user"),
         });
     }

@@ -59,10 +59,17 @@ pub(super) struct LockHolder {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DirectoryLockError {
     /// A file system operation failed.
-    #[error("can't use {} as the data directory: {source}", path.display())]
+    #[error(
+        "can't use {} as the data directory: {}{source}{}",
+        path.display(),
+        file.map(|name| format!("{name}: ")).unwrap_or_default(),
+        remedy(source)
+    )]
     Io {
-        /// The directory, or a file in it.
+        /// The directory.
         path: PathBuf,
+        /// The file in it, if the failure concerns one.
+        file: Option<&'static str>,
         /// The I/O error.
         source: io::Error,
     },
@@ -76,6 +83,21 @@ pub(super) enum DirectoryLockError {
         /// The directory.
         path: PathBuf,
     },
+}
+
+fn remedy(error: &io::Error) -> String {
+    let uid = rustix::process::geteuid().as_raw();
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => format!(
+            "; the node runs as uid {uid}, so give it the directory with `chown -R {uid}` (on the host for a bind mount, \
+             or with `fsGroup` in Kubernetes), or choose another with --directory-path"
+        ),
+        io::ErrorKind::ReadOnlyFilesystem => {
+            "; mount a writable volume there, or choose another directory with --directory-path"
+                .to_owned()
+        }
+        _ => String::new(),
+    }
 }
 
 impl DirectoryLockError {
@@ -95,17 +117,17 @@ pub(super) fn has_data(path: &Path) -> bool {
 impl DirectoryLock {
     /// Locks a directory that [`prepare`] has set up, or connects to the process that already owns it.
     pub async fn acquire(path: &Path, is_new: bool) -> Result<LockOutcome, DirectoryLockError> {
-        let failed = |path: &Path| {
-            let path = path.to_owned();
-            move |source| DirectoryLockError::Io { path, source }
+        let failed = |name: &'static str| {
+            let (path, file) = (path.to_owned(), Some(name));
+            move |source| DirectoryLockError::Io { path, file, source }
         };
         let in_use = || DirectoryLockError::InUse {
             path: path.to_owned(),
         };
         let (lock_path, socket) = (path.join(LOCK), path.join(SOCKET));
-        let mut lock = open(&lock_path).map_err(failed(&lock_path))?;
+        let mut lock = open(&lock_path).map_err(failed(LOCK))?;
         let deadline = Instant::now() + LOCK_TIMEOUT;
-        while !try_lock(&lock).map_err(failed(&lock_path))? {
+        while !try_lock(&lock).map_err(failed(LOCK))? {
             match unix_socket::connect(&socket).await {
                 Ok(stream) => {
                     return Ok(LockOutcome::Others(LockHolder {
@@ -123,7 +145,7 @@ impl DirectoryLock {
         let data = path.join(DATA_LOCK);
         while !open(&data)
             .and_then(|data| try_lock(&data))
-            .map_err(failed(&data))?
+            .map_err(failed(DATA_LOCK))?
         {
             if Instant::now() > deadline {
                 return Err(in_use());
@@ -136,7 +158,7 @@ impl DirectoryLock {
             }
             bound => bound,
         };
-        let listener = listener.map_err(failed(&socket))?;
+        let listener = listener.map_err(failed(SOCKET))?;
         let written = lock
             .set_len(0)
             .and_then(|()| write!(lock, "{}", std::process::id()));
@@ -180,6 +202,7 @@ impl Drop for DirectoryLock {
 pub(super) fn prepare(path: &Path) -> Result<bool, DirectoryLockError> {
     create_or_restrict(path).map_err(|source| DirectoryLockError::Io {
         path: path.to_owned(),
+        file: None,
         source,
     })
 }
@@ -256,6 +279,18 @@ mod tests {
         drop(first);
         let next = acquire_lock(&path).await;
         assert_eq!(next.path(), path);
+    }
+
+    #[test]
+    fn a_denied_directory_names_the_user_and_the_remedy() {
+        let error = DirectoryLockError::Io {
+            path: PathBuf::from("/data"),
+            file: Some(LOCK),
+            source: io::ErrorKind::PermissionDenied.into(),
+        };
+        let (text, uid) = (error.to_string(), rustix::process::geteuid().as_raw());
+        assert!(text.starts_with("can't use /data as the data directory: mcp.lock: "));
+        assert!(text.contains(&format!("`chown -R {uid}`")), "{text}");
     }
 
     #[tokio::test]

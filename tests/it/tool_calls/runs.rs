@@ -163,3 +163,17 @@ async fn globals_exist_only_with_servers_and_yield_to_variables() {
         json!([["hammer"], "function"])
     );
 }
+
+#[tokio::test]
+async fn the_hint_says_that_the_only_server_was_skipped() {
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    std::fs::write(
+        file.path(),
+        r#"{"mcpServers": {"shop": {"url": "no URL"}}}"#,
+    )
+    .unwrap();
+    let node = Node::start(&["--mcp-servers", file.path().to_str().expect("UTF-8")]).await;
+    let (_, reply) = node.exec(json!({"code": "tools.shop"})).await;
+    let hint = reply["error"]["hint"].to_string();
+    assert!(hint.contains("has skipped"), "{reply}");
+}

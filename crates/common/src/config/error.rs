@@ -43,6 +43,14 @@ pub enum Error {
         /// The location and cause.
         source: Box<toml::de::Error>,
     },
+    /// A character that only looks like ASCII makes the configuration file invalid.
+    #[error("the configuration file {} is not valid: {cause}", path.display())]
+    Lookalike {
+        /// The file.
+        path: PathBuf,
+        /// The character and its line.
+        cause: super::sources::lookalike::Lookalike,
+    },
     /// A parse error after the file's first mention of a secret. The line is not quoted, because it may contain one.
     #[error(
         "the configuration file {} is not valid: line {line} (not shown, as it may contain a secret): {message}",

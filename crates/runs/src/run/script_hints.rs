@@ -68,6 +68,9 @@ pub(super) fn add_tools_hint(reply: &mut StoredReply, features_json: &str) {
             "this session runs in an older engine, which cannot call tools: run `mcp-v8 session migrate SESSION` to \
              move it to the current engine"
         }
+        None if features.get("tools_skipped").is_some() => {
+            "the node has skipped all of its MCP servers: its log and `mcp-v8 admin status` say what to correct"
+        }
         None => {
             "tools of other MCP servers are available only if the server is started with --mcp-servers"
         }

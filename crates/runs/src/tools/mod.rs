@@ -145,6 +145,9 @@ impl FeatureProvider for Tools {
     fn provide(&self, run: &RunScope<'_>, features: &mut RunFeatures) -> Result<(), Error> {
         let request = run.request;
         if self.servers.config().servers.is_empty() && request.client_tools.is_none() {
+            if !self.servers.config().warnings.is_empty() {
+                features.announce("tools_skipped", true.into());
+            }
             return Ok(());
         }
         let caller = ToolCaller {

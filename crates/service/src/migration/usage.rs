@@ -8,6 +8,7 @@ use cluster::proto::{
 };
 use cluster::state::{PAGE_ROWS_MAX, StateReader};
 use common::caller::Owner;
+use common::util::hex;
 use runs::templates::is_python_template;
 
 use super::{Error, Migrator, Obstacle};
@@ -90,6 +91,9 @@ impl UsageScanner<'_> {
             let name = Name::from_stored(&session.name);
             let programs = self.state.session_programs(&session.id, 1).await?;
             let reason = self.session_reason(session, !programs.rows.is_empty());
+            // A reason has a placeholder for the engine, also where an earlier release has stored it.
+            let engine = format!("move {:.16}", hex::encode(&self.engine));
+            let reason = reason.replace("move ENGINE", &engine);
             add(&mut found, name.owner(), name.plain(), &reason);
         }
         found.count = self.state.engine_counts(&self.engine).await?.sessions;

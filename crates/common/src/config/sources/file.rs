@@ -4,6 +4,7 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
+use super::lookalike::{Lookalike, line_at};
 use crate::config::{Error, Settings};
 use crate::util::text;
 
@@ -66,14 +67,13 @@ fn redacted_parse_error(path: &Path, text: &str, source: toml::de::Error) -> Err
         return error;
     }
     let path = path.to_owned();
-    let line_at = |offset: usize| {
-        let before = text.bytes().take(offset);
-        1 + before.filter(|byte| *byte == b'\n').count()
-    };
+    if let Some(cause) = Lookalike::in_toml(text) {
+        return Error::Lookalike { path, cause };
+    }
     if let Some(span) = source.span()
         && source.message().ends_with("expected a sequence")
     {
-        let line = line_at(span.start);
+        let line = line_at(text, span.start);
         return Error::NotAList { path, line };
     }
     let mentions = ["secret", "mcp_servers"].map(|word| text.find(word));
@@ -92,7 +92,7 @@ fn redacted_parse_error(path: &Path, text: &str, source: toml::de::Error) -> Err
     };
     Error::ParseSecrets {
         path,
-        line: line_at(start),
+        line: line_at(text, start),
         message: message.to_owned(),
     }
 }

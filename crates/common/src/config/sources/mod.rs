@@ -2,6 +2,7 @@
 
 pub(super) mod file;
 pub(super) mod flag_syntax;
+pub(super) mod lookalike;
 #[allow(
     rustdoc::broken_intra_doc_links,
     reason = "the comments are help texts, which end in `[default: VALUE]`"

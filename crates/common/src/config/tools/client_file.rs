@@ -8,6 +8,7 @@ use zeroize::Zeroizing;
 use super::entry::ServerEntry;
 use super::error::ToolsError;
 use crate::config::SecretText;
+use crate::config::sources::lookalike::{Lookalike, line_at};
 use crate::util::{json_text, text};
 
 /// JSON pointers to the objects that list servers. A file may have several.
@@ -88,14 +89,21 @@ fn parse(path: &Path) -> Result<Value, String> {
     {
         // The full error quotes the line, which may contain a credential.
         return toml::from_str(&text).map_err(|error| {
-            let before = text.bytes().take(error.span().map_or(0, |span| span.start));
-            let line = 1 + before.filter(|byte| *byte == b'\n').count();
+            if let Some(cause) = Lookalike::in_toml(&text) {
+                return cause.to_string();
+            }
+            let line = line_at(&text, error.span().map_or(0, |span| span.start));
             format!("line {line} is not valid TOML: {}", error.message())
         });
     }
     let json = json_text::replace_lone_surrogates(&text);
-    let document = jsonc_parser::parse_to_serde_value::<Value>(&json, &Default::default());
-    document.map_err(|error| format!("it is not valid JSON: {error}"))
+    let parse = |json: &str| jsonc_parser::parse_to_serde_value::<Value>(json, &Default::default());
+    parse(&json).map_err(|error| {
+        match Lookalike::find(&json, |json| Some(parse(json).err()?.range().start)) {
+            Some(cause) => format!("it is not valid JSON: {cause}"),
+            None => format!("it is not valid JSON: {error}"),
+        }
+    })
 }
 
 fn server_lists(document: &Value) -> Vec<&Map<String, Value>> {

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use common::error_code::{CallerError, ErrorCode};
+use common::hint::Reader;
 use serde::Serialize;
 use serde_json::json;
 use utoipa::ToSchema;
@@ -99,6 +100,12 @@ impl Problem {
     /// The error code.
     pub fn code(&self) -> ErrorCode {
         self.code
+    }
+
+    /// Words the hint for a reader who cannot use the HTTP API.
+    pub(super) fn for_reader(mut self, reader: Reader) -> Self {
+        self.hint = self.hint.map(|hint| reader.adapt_hint(&hint).into());
+        self
     }
 
     /// The detail followed by the hint, for a client that shows only one message.

@@ -10,12 +10,16 @@ use crate::config::PerLimit;
 pub enum Reader {
     /// A model that calls MCP tools.
     Model,
+    /// An agent's model, whose tools take only `timeout_ms` and `keep_processes` besides the code.
+    Agent,
+    /// A model whose tools take nothing but code, as in Open WebUI and the libraries' code tools.
+    CodeOnly,
     /// A person who uses the CLI.
     Person,
 }
 
 macro_rules! hints {
-    ($($(#[$about:meta])* $name:ident { http: $http:literal, model: $model:literal, person: $person:literal, })*) => {
+    ($($(#[$about:meta])* $name:ident { http: $http:literal, model: $model:literal, person: $person:literal, $(without_tools: $without_tools:literal,)? })*) => {
         /// A remedy that names a route, a tool or a command.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Hint {
@@ -34,7 +38,11 @@ macro_rules! hints {
 
             fn for_reader(self, reader: Reader) -> &'static str {
                 match (self, reader) {
-                    $((Self::$name, Reader::Model) => $model, (Self::$name, Reader::Person) => $person,)*
+                    $(
+                        (Self::$name, Reader::Model) => $model,
+                        (Self::$name, Reader::Person) => $person,
+                        (Self::$name, Reader::Agent | Reader::CodeOnly) => [$($without_tools,)? $model][0],
+                    )*
                 }
             }
         }
@@ -71,6 +79,7 @@ hints! {
         http: "POST /api/tasks/{id}/cancel cancels the task; POST /api/sessions with `from` forks the session",
         model: "wait for the task or use another session; task_get waits for it; task_cancel cancels it; session_fork makes a copy of the session for other work",
         person: "`mcp-v8 task cancel TASK` cancels the task; `mcp-v8 session fork SESSION NEW` forks the session",
+        without_tools: "try again once the task has ended",
     }
     /// A file was not found.
     ListFiles {
@@ -89,6 +98,7 @@ hints! {
         http: "create the session with POST /api/sessions and the allowlists that it should have, or use another name",
         model: "use another session, or ask the user to create this one again with its allowlists",
         person: "`mcp-v8 session create SESSION` creates it, with --allow-net and --allow-tools if it should have them; or use another name",
+        without_tools: "ask the user to create the session again with its allowlists",
     }
     /// A template was not found.
     ListTemplates {
@@ -107,12 +117,14 @@ hints! {
         http: "earlier heaps can still be opened: find one with GET /api/sessions/{name}/log, then reset or fork",
         model: "earlier heaps can still be opened: find one with session_log, then pass it as `heap`",
         person: "earlier heaps can still be opened: find one with `mcp-v8 session log SESSION`, then reset or fork",
+        without_tools: "ask the user to reset the session to an earlier run",
     }
     /// A heap does not fit in the node's memory.
     OpenSmallerHeap {
         http: "use a node with more memory, or find an earlier, smaller heap with GET /api/sessions/{name}/log",
         model: "an operator can give the node more memory; session_log lists earlier, smaller heaps",
         person: "use a node with more memory, or find an earlier, smaller heap with `mcp-v8 session log SESSION`",
+        without_tools: "an operator can give the node more memory",
     }
     /// The heap for a tag was not found.
     ListTagTargets {
@@ -164,6 +176,28 @@ hints! {
     }
 }
 
+/// Advice that names an argument of `bash`, and what a reader without it can do.
+const WITHOUT_KEPT_PROCESSES: [(&str, &str); 2] = [
+    (
+        "Pass `keep_processes` to keep them running",
+        "Start a server and its client in one command",
+    ),
+    (
+        "with `keep_processes`, and query it in later commands",
+        "and query it in the same command",
+    ),
+];
+
+/// Advice that names arguments which only requests and MCP's tools have, and what other readers can do.
+const WITHOUT_OPTIONS: [(&str, &str); 3] = [
+    (
+        "raise that limit, or write the file in a session and name it in `return_files`",
+        "write it to a file instead",
+    ),
+    ("Raise that limit, or save", "Save"),
+    ("set `language` to `typescript`", "leave it out"),
+];
+
 /// Follows advice that names a command of the CLI, which is not installed in the sandbox.
 const CLI_NOTE: &str = " (only the user or an operator can run `mcp-v8`)";
 
@@ -196,12 +230,30 @@ impl Reader {
             Some(format!("{start}{}", known.for_reader(self)))
         });
         let mut words = reworded.unwrap_or_else(|| hint.to_owned());
-        if self == Self::Model && words.contains("`mcp-v8 ") && !words.contains(CLI_NOTE) {
+        if self != Self::Person && words.contains("`mcp-v8 ") && !words.contains(CLI_NOTE) {
             words.push_str(CLI_NOTE);
         }
         if self == Self::Person {
             for field in flags() {
                 words = words.replace(&format!("`{field}`"), &flag(field));
+            }
+        }
+        if matches!(self, Self::Agent | Self::CodeOnly) {
+            words = self.without_missing_arguments(words);
+        }
+        words
+    }
+
+    fn without_missing_arguments(self, mut words: String) -> String {
+        let is_agent = self == Self::Agent;
+        let of_processes = WITHOUT_KEPT_PROCESSES.iter().filter(|_| !is_agent);
+        for &(advice, alternative) in of_processes.chain(&WITHOUT_OPTIONS) {
+            words = words.replace(advice, alternative);
+        }
+        for (limit, _) in PerLimit::BUILTIN.each() {
+            if !(is_agent && limit == "timeout_ms") {
+                let advice = format!("raise `{limit}`");
+                words = words.replace(&advice, "ask an operator to raise the default limit");
             }
         }
         words
@@ -237,7 +289,12 @@ mod tests {
     #[test]
     fn only_http_callers_get_routes() {
         for hint in Hint::ALL {
-            for reader in [Reader::Model, Reader::Person] {
+            for reader in [
+                Reader::Model,
+                Reader::Agent,
+                Reader::CodeOnly,
+                Reader::Person,
+            ] {
                 let words = reader.adapt_hint(hint.http());
                 assert!(!words.contains('/'), "{words}");
             }
@@ -252,6 +309,23 @@ mod tests {
         let adapted = Reader::Model.adapt_hint("run `mcp-v8 session migrate SESSION`");
         assert!(adapted.ends_with(CLI_NOTE), "{adapted}");
         assert_eq!(Reader::Model.adapt_hint(&adapted), adapted);
+    }
+
+    #[test]
+    fn advice_names_only_the_readers_own_arguments() {
+        for (advice, suits_agents) in [
+            ("raise `timeout_ms`, up to 300000", true),
+            ("Pass `keep_processes` to keep them running", true),
+            ("raise `heap_mb`, up to 512", false),
+            ("raise `output_bytes`, or write to a file", false),
+            (Hint::CancelOrFork.http(), false),
+            (Hint::OpenEarlierHeap.http(), false),
+        ] {
+            let names_argument = |reader: Reader| reader.adapt_hint(advice).contains('_');
+            assert!(names_argument(Reader::Model), "{advice}");
+            assert_eq!(names_argument(Reader::Agent), suits_agents, "{advice}");
+            assert!(!names_argument(Reader::CodeOnly), "{advice}");
+        }
     }
 
     #[test]

@@ -52,7 +52,7 @@ impl ModelReply {
     /// Renders a run. Returns `None` until it has finished.
     pub fn of_run(reply: &StoredReply) -> Option<Self> {
         reply.status.is_final().then(|| Self {
-            text: ReplyText::of(reply).text,
+            text: ReplyText::for_reader(reply, Reader::CodeOnly).text,
             is_error: reply.status != Status::Completed,
             images: model_images(reply).cloned().collect(),
         })
@@ -129,8 +129,12 @@ pub struct ReplyText {
 impl ReplyText {
     /// Renders a reply. For a run that has not finished, that is only its output so far.
     pub fn of(reply: &StoredReply) -> Self {
+        Self::for_reader(reply, Reader::Model)
+    }
+
+    fn for_reader(reply: &StoredReply, reader: Reader) -> Self {
         let mut text = Self::default();
-        text.add_status(reply);
+        text.add_status(reply, reader);
         text.add_result(reply);
         text.add_output(reply);
         if let Some(files) = reply.delivered.as_deref().and_then(file_list) {
@@ -149,7 +153,7 @@ impl ReplyText {
         let images = model_images(reply)
             .map(|image| format!("The reply's content has an image: {}", picture_label(image)));
         text.notes.extend(images);
-        let warnings = warnings(reply).join("\n\n");
+        let warnings = warnings(reply, reader).join("\n\n");
         if !warnings.is_empty() {
             text.result_is_cut |= text.add_bounded("", &warnings, LIST_BYTES_MAX);
         }
@@ -179,7 +183,7 @@ impl ReplyText {
             .max(TEXT_BYTES_MAX / 6)
     }
 
-    fn add_status(&mut self, reply: &StoredReply) {
+    fn add_status(&mut self, reply: &StoredReply, reader: Reader) {
         match (reply.status, reply.exit_code, &reply.error) {
             (Status::Queued | Status::Running, ..) | (Status::Completed, None, None) => {}
             (_, Some(code), _) => self.add(&format!("Exit code: {code}")),
@@ -190,7 +194,7 @@ impl ReplyText {
                     status.as_str(),
                     error.code.as_str(),
                     position(error),
-                    hint(error)
+                    hint(error, reader)
                 );
             }
             (status, None, None) => self.add(&format!("Execution status: {}.", status.as_str())),
@@ -250,13 +254,13 @@ pub(crate) fn unlabelled_text(reply: &StoredReply) -> String {
         (Some(code @ 1..), _) if reply.status == Status::Failed => {
             parts.push(format!("Exit code {code}"))
         }
-        (_, Some(error)) => parts.push(error_trace(error) + &hint(error)),
+        (_, Some(error)) => parts.push(error_trace(error) + &hint(error, Reader::Agent)),
         _ if matches!(reply.result_text.as_deref(), Some("undefined" | "None"))
             && model_images(reply).next().is_none() => {}
         _ => parts.extend(result(reply).map(Cow::into_owned)),
     }
     parts.extend(process_list(reply));
-    parts.extend(warnings(reply));
+    parts.extend(warnings(reply, Reader::Agent));
     parts.retain(|part| !part.is_empty());
     strip_escapes(&parts.join("\n")).into_owned()
 }
@@ -362,14 +366,14 @@ fn process_list(reply: &StoredReply) -> Option<String> {
     (!named.is_empty()).then(|| format!("Background processes: {}", named.join(", ")))
 }
 
-fn warnings(reply: &StoredReply) -> Vec<String> {
+fn warnings(reply: &StoredReply, reader: Reader) -> Vec<String> {
     let discarded = reply
         .delivered
         .as_deref()
         .and_then(|attachments| discarded_warning(&attachments.discarded))
         .map(|warning| warning + "; or else return `new File([data], name)`");
     let all = reply.warnings.iter().chain(&discarded);
-    all.map(|warning| format!("Warning: {}", Reader::Model.adapt_hint(warning)))
+    all.map(|warning| format!("Warning: {}", reader.adapt_hint(warning)))
         .collect()
 }
 
@@ -419,14 +423,14 @@ fn position(error: &ExecutionError) -> String {
 }
 
 /// The hint's line, if any. A model may be unable to raise a limit, so it also learns what to change in its code.
-fn hint(error: &ExecutionError) -> String {
+fn hint(error: &ExecutionError, reader: Reader) -> String {
     let Some(hint) = &error.hint else {
         return String::new();
     };
     let alternative = limit_advice(error.code)
         .map(|advice| format!(". {advice}"))
         .unwrap_or_default();
-    format!("\nHint: {}{alternative}", Reader::Model.adapt_hint(hint))
+    format!("\nHint: {}{alternative}", reader.adapt_hint(hint))
 }
 
 fn limit_advice(code: ErrorCode) -> Option<&'static str> {

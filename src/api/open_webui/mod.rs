@@ -37,14 +37,23 @@ const CONFIG_PATH: &str = "/open-webui/api/config";
 /// Open WebUI reads these before any person has signed in. They reveal only which languages are enabled.
 pub const PUBLIC_PATHS: [&str; 2] = [DOCUMENT_PATH, CONFIG_PATH];
 const USER_HEADER: &str = "x-user-id";
-/// `X-Session-Id` is no substitute, because an upload to a new chat can lack it.
+/// Up to Open WebUI 0.13.3, an orchestrator gets `chat:ID` or `automation:ID` in this header.
 const CONTEXT_HEADER: &str = "x-terminal-context-id";
+/// In later versions, it gets the chat's id in this one.
+const CHAT_HEADER: &str = "x-terminal-chat-id";
+/// A plain terminal gets the chat's id only in this header.
+const SESSION_HEADER: &str = "x-session-id";
+/// Open WebUI stores its grants and each chat's choice under this id, so it must never change.
+const TEMPLATE_ID: &str = "chat";
+const TEMPLATES_PATH: &str = "/open-webui/api/v1/terminals/templates";
 
 pub fn router() -> Router<Services> {
     Router::new()
         .route(DOCUMENT_PATH, get(describe_tools))
         .route(CONFIG_PATH, get(features))
         .route("/open-webui/system", get(system_prompt))
+        .route(TEMPLATES_PATH, get(templates))
+        .route(&format!("{TEMPLATES_PATH}/{TEMPLATE_ID}"), get(template))
         .merge(tools::router())
         .merge(pane::router())
         .route(PREFIX, any(unsupported))
@@ -70,11 +79,31 @@ impl FromRequestParts<Services> for RequestedChat {
             Problem::invalid(USER_HEADER, "the request has no X-User-Id header")
                 .hint("add this server in Open WebUI's admin settings, not in a person's own")
         })?;
-        let id = ChatId::new(user, single_header(&parts.headers, CONTEXT_HEADER)?)?;
+        let id = ChatId::new(user, context_of(&parts.headers)?.as_deref())?;
         let chat = Chat::open(state.clone(), Caller::of_request(parts), id).await?;
         AuditNote::update_current(|entry| entry.target.session = Some(chat.session().to_owned()));
         Ok(Self(chat))
     }
+}
+
+/// A chat has the same context in every protocol, so it keeps its session when Open WebUI or its connection changes.
+fn context_of(headers: &HeaderMap) -> Result<Option<String>, Problem> {
+    if let Some(context) = single_header(headers, CONTEXT_HEADER)? {
+        return Ok(Some(context.to_owned()));
+    }
+    for name in [CHAT_HEADER, SESSION_HEADER] {
+        match single_header(headers, name)? {
+            Some("") => {
+                return Err(Problem::invalid(
+                    name,
+                    format!("the header {name} is empty"),
+                ));
+            }
+            Some(chat) => return Ok(Some(format!("chat:{chat}"))),
+            None => {}
+        }
+    }
+    Ok(None)
 }
 
 fn single_header<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Problem> {
@@ -111,6 +140,15 @@ async fn describe_tools(State(state): State<Services>) -> Json<Value> {
 
 async fn features() -> Json<Value> {
     Json(json!({"features": {"terminal": false, "notebooks": false, "system": true}}))
+}
+
+async fn templates() -> Json<[Value; 1]> {
+    Json([template().await.0])
+}
+
+/// The one template. With its scope, Open WebUI saves a new chat before it uploads the attachments.
+async fn template() -> Json<Value> {
+    Json(json!({"id": TEMPLATE_ID, "data": {"name": "Code interpreter", "scope": "chat"}}))
 }
 
 async fn system_prompt(RequestedChat(chat): RequestedChat) -> Result<Json<Value>, Problem> {

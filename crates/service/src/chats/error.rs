@@ -9,15 +9,15 @@ use runs::{files, run, templates};
 pub enum Error {
     /// The ids of the person and the chat do not form a session's name.
     #[error(
-        "X-User-Id and X-Terminal-Context-Id must not be empty, and must form a session name of at most {bytes_max} \
+        "the ids of the person and the chat must not be empty, and must form a session name of at most {bytes_max} \
          bytes without control characters"
     )]
     Id {
         /// The maximum length of a session's name.
         bytes_max: usize,
     },
-    /// The file is neither UTF-8 text nor an image that the reader accepts.
-    #[error("{path:?} is not UTF-8 text")]
+    /// The file is neither text nor an image that the reader accepts.
+    #[error("{path:?} is not valid text")]
     NotText {
         /// The file's path.
         path: FilePath,

@@ -7,6 +7,7 @@ use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 use common::caller::Caller;
 use common::error_code::ErrorCode;
+use common::util::file_text::FileEncoding;
 use runs::workspace::FileContents;
 use service::Services;
 use sessions::Point;
@@ -87,12 +88,12 @@ pub async fn of_run(
 }
 
 fn download(file: &FileContents, media_type: &str) -> Response {
+    let kind = super::content_type::headers(media_type, FileEncoding::of(file.as_bytes(), true));
     let headers = [
-        (header::CONTENT_TYPE, media_type),
         (header::CACHE_CONTROL, "no-cache"),
         // Untrusted code wrote this content, so a browser must not run it with this server's origin.
         (header::CONTENT_SECURITY_POLICY, "sandbox"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ];
-    (headers, file.as_bytes().to_vec()).into_response()
+    (kind, headers, file.as_bytes().to_vec()).into_response()
 }

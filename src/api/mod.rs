@@ -18,6 +18,7 @@ mod cluster;
 mod code_tool;
 mod console;
 mod container;
+mod content_type;
 mod dify;
 mod disposition;
 mod events;

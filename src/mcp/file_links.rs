@@ -1,5 +1,6 @@
 //! The resource URIs of files, their contents as resources, and their HTTP download URLs.
 
+use common::util::file_text;
 use percent_encoding::utf8_percent_encode;
 use rmcp::model::{CallToolResult, ContentBlock, ResourceContents};
 use runs::run::ExecutionId;
@@ -8,6 +9,9 @@ use sessions::HeapId;
 use wire::{PATH, SEGMENT};
 
 use super::{resources, run_files, workspace};
+
+/// Maximum size of a file that is sent both as a blob and as text. No model reads more.
+const READABLE_BYTES_MAX: usize = 1 << 20;
 
 /// The URI of a file that an execution returned.
 pub(super) fn execution_file_uri(id: &ExecutionId, path: &str) -> String {
@@ -41,6 +45,30 @@ pub(super) fn contents(file: FileContents, media_type: &str, uri: &str) -> Resou
         FileContents::Bytes { base64 } => ResourceContents::blob(base64.text(), uri),
     };
     contents.with_mime_type(essence(media_type))
+}
+
+/// The file's exact contents. If they are a blob although the file is text, a second item shows the text to a model.
+pub(super) fn readable_contents(
+    file: FileContents,
+    media_type: &str,
+    uri: &str,
+) -> Vec<ResourceContents> {
+    let text = match &file {
+        FileContents::Text(_) => None,
+        FileContents::Bytes { base64 } => readable_text(&base64.0, media_type),
+    };
+    let mut items = vec![contents(file, media_type, uri)];
+    items.extend(text.map(|text| ResourceContents::text(text, uri).with_mime_type("text/plain")));
+    items
+}
+
+fn readable_text(bytes: &[u8], media_type: &str) -> Option<String> {
+    if !media_type.starts_with("text/") || bytes.len() > READABLE_BYTES_MAX {
+        return None;
+    }
+    let file = file_text::decode(bytes)?;
+    let note = file.note().map(|note| format!("[{note}]\n"));
+    Some(note.unwrap_or_default() + &file.text)
 }
 
 /// The HTTP route that serves the same file as a resource URI, or `None` if the resource is not a file.

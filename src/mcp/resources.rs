@@ -114,7 +114,7 @@ pub(super) async fn read(
             let body = serde_json::to_string(&ExecutionBody::from(execution))
                 .expect("an execution is serializable");
             let contents = ResourceContents::text(body, uri).with_mime_type("application/json");
-            (contents, is_final)
+            (vec![contents], is_final)
         }
         ExecutionUri::File { id, path } => {
             let execution = executions.get(caller, &id, Duration::ZERO).await;
@@ -122,7 +122,10 @@ pub(super) async fn read(
             let delivered = execution.reply.delivered.unwrap_or_default();
             let file = delivered.files.get(&path).ok_or_else(|| unread(None))?;
             let media_type = delivered.media_type_of(&path);
-            (file_links::contents(file.clone(), media_type, uri), true)
+            (
+                file_links::readable_contents(file.clone(), media_type, uri),
+                true,
+            )
         }
         ExecutionUri::Output { id, offset, limit } => {
             let query = OutputQuery::Bytes { offset, limit };
@@ -143,12 +146,12 @@ pub(super) async fn read(
                 unreachable!("the literal above is an object");
             };
             let contents = ResourceContents::text(page.data, uri).with_meta(MetaObject(meta));
-            (contents, is_final)
+            (vec![contents], is_final)
         }
     };
     // A finished execution never changes, so clients may cache it.
     let ttl_ms = if is_final { 60_000 } else { 0 };
-    Ok(ReadResourceResult::new(vec![contents])
+    Ok(ReadResourceResult::new(contents)
         .with_ttl_ms(ttl_ms)
         .with_cache_scope(CacheScope::Private))
 }

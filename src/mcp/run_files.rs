@@ -45,8 +45,8 @@ pub(super) async fn read(
         .returned(caller, &session?, run, &path?)
         .await
         .map_err(|error| read_error(&error, uri))?;
-    let contents = file_links::contents(file.contents, &file.media_type, uri);
-    Ok(ReadResourceResult::new(vec![contents])
+    let contents = file_links::readable_contents(file.contents, &file.media_type, uri);
+    Ok(ReadResourceResult::new(contents)
         .with_ttl_ms(0)
         .with_cache_scope(CacheScope::Private))
 }

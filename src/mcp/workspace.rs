@@ -61,7 +61,7 @@ pub(super) async fn read(
     let bytes = found.itself.bytes;
     let contents = if found.itself.kind != EntryKind::File {
         let listed = json!(DirectoryBody::from(found.below)).to_string();
-        ResourceContents::text(listed, uri).with_mime_type("application/json")
+        vec![ResourceContents::text(listed, uri).with_mime_type("application/json")]
     } else if bytes > BYTES_MAX {
         let why = format!(
             "{path:?} is {bytes} bytes, over the resource limit of {BYTES_MAX}; read it in parts with run_js"
@@ -71,9 +71,9 @@ pub(super) async fn read(
         let parts = files.read(found.itself, 0..bytes).await.map_err(unread)?;
         let parts: Vec<_> = parts.try_collect().await.map_err(unread)?;
         let kind = media_type::of_name(path.as_str());
-        file_links::contents(parts.concat().into(), kind, uri)
+        file_links::readable_contents(parts.concat().into(), kind, uri)
     };
-    Ok(ReadResourceResult::new(vec![contents])
+    Ok(ReadResourceResult::new(contents)
         .with_ttl_ms(0)
         .with_cache_scope(CacheScope::Private))
 }

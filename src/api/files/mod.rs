@@ -399,10 +399,7 @@ async fn serve_file(
         true => requested_range(headers, length),
         false => RequestedRange::All,
     };
-    let kind = [
-        (header::CONTENT_TYPE, media_type::of_name(path.as_str())),
-        (header::ACCEPT_RANGES, "bytes"),
-    ];
+    let unit = [(header::ACCEPT_RANGES, "bytes")];
     let (status, target, range) = match wanted {
         RequestedRange::All => (StatusCode::OK, None, 0..length),
         RequestedRange::Bytes(range) => {
@@ -423,6 +420,8 @@ async fn serve_file(
     };
     let size = [(header::CONTENT_LENGTH, range.end - range.start)];
     let mode = [(FILE_MODE, format!("{:03o}", file.mode & 0o777))];
-    let body = Body::from_stream(state.files.read(file, range).await?);
-    Ok((status, names, kind, target, size, mode, body).into_response())
+    let (encoding, contents) = state.files.read_with_encoding(file, range).await?;
+    let kind = super::content_type::headers(media_type::of_name(path.as_str()), encoding);
+    let body = Body::from_stream(contents);
+    Ok((status, names, kind, unit, target, size, mode, body).into_response())
 }

@@ -44,7 +44,7 @@ pub(super) fn of(config: &Config) -> Value {
         ("end_line", "integer", "The last line", false),
     ];
     add("/files/excerpt", get("read_file", description, &arguments));
-    let description = "Create or replace a text file, and create its directories.";
+    let description = "Create or replace a text file, in UTF-8, and create its directories.";
     let arguments = [PATH, ("content", "string", "The whole text", true)];
     add("/files/write", post("write_file", description, &arguments));
     let description = "Show a file or a chart to the user, who can then download it.";

@@ -15,9 +15,9 @@ use service::chats::{Chat, FileSearch, FoundFile, shown_path};
 
 use super::tools::{PathArgument, contents_response, read_arguments};
 use super::upload::UploadedFile;
-use super::{RequestedChat, parse_path};
-use crate::api::Problem;
+use super::{RequestedChat, SESSION_HEADER, context_of, parse_path};
 use crate::api::input::{self, JsonBody};
+use crate::api::{Problem, content_type};
 
 const SEARCH_RESULTS: usize = 20;
 
@@ -148,8 +148,8 @@ async fn serve(
 
 async fn download(chat: &Chat, path: &str) -> Result<Response, Problem> {
     let path = parse_path(path)?;
-    let (bytes, contents) = chat.download(&path).await?;
-    let kind = [(header::CONTENT_TYPE, media_type::of_name(path.as_str()))];
+    let (bytes, encoding, contents) = chat.download(&path).await?;
+    let kind = content_type::headers(media_type::of_name(path.as_str()), encoding);
     let size = [(header::CONTENT_LENGTH, bytes)];
     Ok((kind, size, Body::from_stream(contents)).into_response())
 }
@@ -161,10 +161,21 @@ async fn upload(
     uri: Uri,
     body: Body,
 ) -> Result<Json<Value>, Problem> {
+    // A plain terminal gets the attachments of a first message before the chat has an id. The chat would not see them.
+    if context_of(&headers)?.is_none() {
+        let problem = Problem::invalid(SESSION_HEADER, "the upload names no chat");
+        return Err(problem.hint(
+            "send a message first, or set the connection's `server_type` as `mcp-v8 docs open-webui` shows",
+        ));
+    }
     let directory = parse_path(&input::query::<DirectoryQuery>(&uri)?.directory)?;
     let file = UploadedFile::open(&headers, body, state.config.http.body_bytes_max).await?;
     let path = parse_path(&format!("{}/{}", shown_path(&directory), file.name))?;
-    let bytes = chat.write(path.clone(), file.contents).await?;
+    let bytes = if file.is_from_editor {
+        chat.save_text(path.clone(), file.contents).await?
+    } else {
+        chat.write(path.clone(), file.contents).await?
+    };
     Ok(Json(json!({"path": shown_path(&path), "size": bytes})))
 }
 

@@ -6,6 +6,7 @@ use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
 use bytes::Bytes;
 use common::audit::AuditNote;
+use common::hint::Reader;
 use futures::{StreamExt as _, stream};
 use runs::run::Language;
 use runs::workspace::FilePath;
@@ -89,7 +90,8 @@ async fn run(
     if let Some(note) = note {
         note.record_run(&code, Some(chat.session()), None);
     }
-    let reply = chat.run(language, code).await?;
+    let reply = chat.run(language, code).await;
+    let reply = reply.map_err(|error| Problem::from(error).for_reader(Reader::CodeOnly))?;
     let mut body = json!({"text": reply.text, "is_error": reply.is_error});
     if !reply.images.is_empty() {
         // Open WebUI turns each such string into an image for the model.
@@ -115,9 +117,17 @@ pub(super) fn read_arguments(uri: &Uri) -> Result<(FilePath, LineRange), Problem
 
 pub(super) fn contents_response(path: &FilePath, contents: Contents) -> Response {
     match contents {
-        Contents::Text { text, lines_total } => {
+        Contents::Text {
+            text,
+            lines_total,
+            note,
+        } => {
             let path = shown_path(path);
-            Json(json!({"path": path, "total_lines": lines_total, "content": text})).into_response()
+            let mut body = json!({"path": path, "total_lines": lines_total, "content": text});
+            if let Some(note) = note {
+                body["note"] = note.into();
+            }
+            Json(body).into_response()
         }
         Contents::Image { media_type, bytes } => {
             ([(header::CONTENT_TYPE, media_type)], bytes).into_response()

@@ -16,10 +16,14 @@ use crate::api::disposition::Disposition;
 use crate::api::parts::malformed;
 
 const ONE_FILE: &str = "it must have exactly one part, a file named `file`";
+/// The files that browsers label `text/plain`.
+const PLAIN_TEXT_ENDINGS: [&str; 3] = [".txt", ".text", ".log"];
 
 pub(super) struct UploadedFile {
     /// The file's name, without directories.
     pub name: String,
+    /// Whether the pane's editor has sent it.
+    pub is_from_editor: bool,
     /// Fails at its end unless the form is complete and has nothing else, so that no part is lost silently.
     pub contents: BoxStream<'static, io::Result<Bytes>>,
 }
@@ -40,6 +44,7 @@ impl UploadedFile {
         let part = form.next_field().await.map_err(malformed)?;
         let part = part.ok_or_else(|| malformed(ONE_FILE))?;
         let name = file_name(&part)?;
+        let is_from_editor = is_from_editor(&part, &name);
         let contents = part.map_err(io::Error::other).inspect_ok(move |chunk| {
             buffered_bytes.fetch_sub(chunk.len(), Ordering::Relaxed);
         });
@@ -52,6 +57,7 @@ impl UploadedFile {
         });
         Ok(Self {
             name,
+            is_from_editor,
             contents: contents.chain(rest).boxed(),
         })
     }
@@ -79,6 +85,17 @@ fn bounded(
     let pause = || stream::once(tokio::task::yield_now()).flat_map(|()| stream::empty());
     let paced = counted.flat_map(move |chunk| stream::iter([chunk]).chain(pause()));
     paced.boxed()
+}
+
+/// The editor saves by uploading, and labels every file `text/plain`. If a browser would do so too, the file counts as
+/// a person's upload, whose bytes must never change.
+fn is_from_editor(part: &Field<'_>, name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    let kind = part.headers().get(header::CONTENT_TYPE);
+    kind.is_some_and(|kind| kind == "text/plain")
+        && !PLAIN_TEXT_ENDINGS
+            .iter()
+            .any(|ending| name.ends_with(ending))
 }
 
 fn file_name(part: &Field<'_>) -> Result<String, Problem> {

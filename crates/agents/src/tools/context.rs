@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use common::util::file_text::{self, is_binary};
 use runs::files;
 use runs::files::view::{FileView, Inode, ResolvedPath, ViewError, WriteTarget, join};
 use runs::workspace::{Failure, Refusal};
@@ -14,8 +15,6 @@ use super::ToolOutput;
 pub(super) const ROOT: &str = "/workspace";
 /// Maximum size of a file that a tool reads.
 pub(super) const FILE_BYTES_MAX: u64 = 32 << 20;
-/// A file is binary if this many bytes at its start include a NUL.
-const SNIFFED_BYTES: usize = 8192;
 /// The directories that a search enters only on request.
 pub(super) const SKIPPED_DIRECTORIES: [&str; 3] = ["node_modules", ".git", ".venv"];
 
@@ -224,19 +223,19 @@ pub(super) fn require_text(path: &str, contents: Vec<u8>) -> Result<Vec<u8>, Too
     Ok(contents)
 }
 
-pub(super) fn is_binary(contents: &[u8]) -> bool {
-    memchr::memchr(0, &contents[..contents.len().min(SNIFFED_BYTES)]).is_some()
+/// A file as the model sees it.
+#[derive(Default)]
+pub(super) struct ShownText {
+    /// Without a byte order mark, and with line feeds for CRLF.
+    pub text: String,
+    /// Names an encoding that was guessed.
+    pub note: Option<String>,
 }
 
-/// The text as the model sees it: valid UTF-8, without a byte order mark, and with line feeds for CRLF.
-pub(super) fn decode(contents: Vec<u8>) -> String {
-    let mut text = String::from_utf8(contents)
-        .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());
-    if text.starts_with('\u{FEFF}') {
-        text.remove(0);
-    }
-    if memchr::memchr(b'\r', text.as_bytes()).is_some() {
-        text = text.replace("\r\n", "\n");
-    }
-    text
+/// A binary file has no text.
+pub(super) fn decode(contents: &[u8]) -> ShownText {
+    file_text::decode(contents).map_or_else(ShownText::default, |file| ShownText {
+        text: file.text.replace("\r\n", "\n"),
+        note: file.note(),
+    })
 }

@@ -75,7 +75,7 @@ fn first_file(view: &mut FileView, directory: &str) -> Result<Option<(String, St
             && let Some(Inode::File { bytes }) = file.inode
             && let Some(contents) = if_accessible(view.read(&file.real, bytes, FILE_BYTES_MAX))?
         {
-            return Ok(Some((path, decode(contents))));
+            return Ok(Some((path, decode(&contents).text)));
         }
     }
     Ok(None)

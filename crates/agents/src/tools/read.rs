@@ -1,11 +1,10 @@
 //! The `read` tool.
 
+use common::util::file_text::is_binary;
 use serde::Deserialize;
 
 use super::ToolOutput;
-use super::context::{
-    ToolContext, ToolError, absolute, decode, display, fail, is_binary, require_text,
-};
+use super::context::{ToolContext, ToolError, absolute, decode, display, fail, require_text};
 use crate::images::raster_type;
 
 /// A page is small enough that it is never cut.
@@ -35,7 +34,10 @@ pub(super) fn run(context: &mut ToolContext, input: &ReadInput) -> Result<ToolOu
             ..ToolOutput::succeeded(text)
         });
     }
-    numbered_page(&decode(require_text(&path, contents)?), input).map(ToolOutput::succeeded)
+    let shown = decode(&require_text(&path, contents)?);
+    let note = shown.note.map(|note| format!("[{note}]\n"));
+    let page = numbered_page(&shown.text, input)?;
+    Ok(ToolOutput::succeeded(note.unwrap_or_default() + &page))
 }
 
 fn numbered_page(text: &str, input: &ReadInput) -> Result<String, ToolError> {

@@ -1,11 +1,12 @@
 //! The `write` tool.
 
+use common::util::file_text;
 use runs::files::view::Inode;
 use serde::Deserialize;
 
 use super::ToolOutput;
 use super::context::{
-    FILE_BYTES_MAX, ToolContext, ToolError, ToolPlan, absolute, display, if_accessible, is_binary,
+    FILE_BYTES_MAX, ToolContext, ToolError, ToolPlan, absolute, display, if_accessible,
 };
 
 const BYTE_ORDER_MARK: &str = "\u{FEFF}";
@@ -32,21 +33,25 @@ pub(super) fn plan(context: &mut ToolContext, input: WriteInput) -> Result<ToolP
         }
         _ => None,
     };
-    let old = old.filter(|old| !is_binary(old)).unwrap_or_default();
+    let old = old.as_deref().and_then(file_text::decode);
+    let encoding = old.as_ref().map(|old| old.encoding);
     let mut content = input.content;
     let mut notes = String::new();
-    if has_only_crlf(&old) && content.contains('\n') && !content.contains('\r') {
+    if old.is_some_and(|old| has_only_crlf(old.text.as_bytes()))
+        && content.contains('\n')
+        && !content.contains('\r')
+    {
         content = content.replace('\n', "\r\n");
         notes += " It keeps its CRLF line endings.";
     }
-    if old.starts_with(BYTE_ORDER_MARK.as_bytes())
+    if encoding.is_some_and(|encoding| encoding.is_utf8() && encoding.has_mark())
         && !content.is_empty()
         && !content.starts_with(BYTE_ORDER_MARK)
     {
         content.insert_str(0, BYTE_ORDER_MARK);
         notes += " It keeps its byte order mark.";
     }
-    if str::from_utf8(&old).is_err() {
+    if encoding.is_some_and(|encoding| !encoding.is_utf8()) {
         notes += " It is now UTF-8, which it was not before.";
     }
     Ok(ToolPlan {

@@ -43,6 +43,13 @@ pub fn decode(bytes: &[u8]) -> Option<FileText<'_>> {
     })
 }
 
+/// Whether the file that starts with these bytes is binary.
+pub fn is_binary(start: &[u8]) -> bool {
+    let sniffed = &start[..start.len().min(SNIFFED_BYTES)];
+    // In UTF-16, a zero byte is usually half of another character.
+    sniffed.contains(&0) && UTF_8.decode(sniffed).0.contains('\0')
+}
+
 impl FileText<'_> {
     /// A sentence for the reader, if the text may differ from what its author wrote.
     pub fn note(&self) -> Option<String> {
@@ -68,9 +75,7 @@ impl FileEncoding {
     /// The encoding of the file that starts with these bytes, or `None` if it is binary.
     pub fn of(start: &[u8], is_whole: bool) -> Option<Self> {
         let marked = encoding_rs::Encoding::for_bom(start).map(|(encoding, _)| encoding);
-        let sniffed = &start[..start.len().min(SNIFFED_BYTES)];
-        let (sniffed, _) = marked.unwrap_or(UTF_8).decode_with_bom_removal(sniffed);
-        (!sniffed.contains('\0')).then(|| Self {
+        (!is_binary(start)).then(|| Self {
             encoding: marked.unwrap_or_else(|| unmarked(start, is_whole)),
             has_mark: marked.is_some(),
         })

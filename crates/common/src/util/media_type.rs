@@ -1,4 +1,6 @@
-//! Guesses a file's media type from its name.
+//! Guesses a file's media type from its name, and labels text with its encoding.
+
+use super::file_text::FileEncoding;
 
 /// File extensions and their media types.
 const TYPES: &[(&str, &str)] = &[
@@ -63,6 +65,17 @@ pub fn of_name(name: &str) -> &'static str {
     let ending = ending.to_ascii_lowercase();
     let known = TYPES.iter().find(|(known, _)| *known == ending);
     known.map_or("application/octet-stream", |(_, kind)| kind)
+}
+
+/// Corrects the `charset` of a media type that claims UTF-8.
+pub fn with_charset(media_type: &str, encoding: Option<FileEncoding>) -> String {
+    let other = encoding.filter(|encoding| !encoding.is_utf8());
+    match media_type.strip_suffix("; charset=utf-8").zip(other) {
+        // A guess must not override the encoding that a page declares itself.
+        Some((essence @ "text/html", encoding)) if encoding.is_guessed() => essence.to_owned(),
+        Some((essence, encoding)) => format!("{essence}; charset={encoding}"),
+        None => media_type.to_owned(),
+    }
 }
 
 #[cfg(test)]

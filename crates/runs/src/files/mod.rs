@@ -9,6 +9,7 @@ mod archive;
 mod batch;
 mod compare;
 mod database;
+mod encoding;
 mod error;
 mod patch_limits;
 mod returned;

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use base::erased::boxed;
 use bytes::Bytes;
 use common::error_code::{CallerError as _, ErrorCode};
+use common::util::file_text::FileEncoding;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use runs::files::{self, Download, FileTarget, Files, Upload, UploadFormat};
@@ -108,15 +109,20 @@ impl Chat {
         }
     }
 
-    /// Returns the size and the contents of a file.
+    /// Returns the size of a file, its encoding unless it is binary, and its contents.
     ///
     /// # Errors
     /// The path is not a file, or its contents are unavailable.
     #[boxed]
-    pub async fn download(&self, path: &FilePath) -> Result<(u64, Download), Error> {
+    pub async fn download(
+        &self,
+        path: &FilePath,
+    ) -> Result<(u64, Option<FileEncoding>, Download), Error> {
         let file = self.file(path).await?;
         let bytes = file.bytes;
-        Ok((bytes, self.services.files.read(file, 0..bytes).await?))
+        let files = &self.services.files;
+        let (encoding, contents) = files.read_with_encoding(file, 0..bytes).await?;
+        Ok((bytes, encoding, contents))
     }
 
     /// Creates or replaces a file, and returns its size.

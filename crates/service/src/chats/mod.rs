@@ -3,7 +3,7 @@
 //! * `id`: the session of a person's chat; `owners`: the owner of that session.
 //! * `path`: the paths that people and models write.
 //! * `run`: the model's code; `prompt`: what the model reads about it.
-//! * `files`: the file pane; `read`: a file's contents as text or as an image.
+//! * `files`: the file pane; `read`: a file's contents as text or as an image; `save`: the pane's editor.
 
 mod error;
 mod files;
@@ -13,6 +13,7 @@ mod path;
 mod prompt;
 mod read;
 mod run;
+mod save;
 
 use common::caller::Caller;
 use runs::run::{ExecutionRequest, Language};

@@ -3,6 +3,7 @@
 use agents::code_tool::TEXT_BYTES_MAX;
 use base::erased::{boxed, spawn_blocking};
 use bytes::Bytes;
+use common::util::file_text::{self, FileText};
 use common::util::media_type;
 use common::util::shorten::head_and_tail;
 use futures::TryStreamExt as _;
@@ -11,7 +12,7 @@ use runs::workspace::FilePath;
 use super::{Chat, Error};
 
 /// Maximum size of a file that is read into memory.
-const FILE_BYTES_MAX: u64 = 16 << 20;
+pub(super) const FILE_BYTES_MAX: u64 = 16 << 20;
 /// Maximum size of an image for a model. In base64 it is under 5 MB, which is the limit of Anthropic's API.
 const MODEL_IMAGE_BYTES_MAX: u64 = 3_750_000;
 /// The formats that model APIs accept.
@@ -19,12 +20,14 @@ const IMAGE_TYPES: [&str; 4] = ["image/png", "image/jpeg", "image/gif", "image/w
 
 /// The contents of a file.
 pub enum Contents {
-    /// UTF-8 text.
+    /// Text.
     Text {
         /// The requested lines.
         text: String,
         /// The number of lines in the whole file.
         lines_total: usize,
+        /// Names an encoding that was guessed, and invalid bytes.
+        note: Option<String>,
     },
     /// An image.
     Image {
@@ -57,18 +60,19 @@ impl LineRange {
         }
     }
 
-    fn select(self, bytes: &[u8]) -> Option<Contents> {
-        let text = str::from_utf8(bytes).ok()?;
-        let lines = text.split_inclusive('\n');
-        (!text.contains('\0')).then(|| Contents::Text {
+    fn select(self, file: &FileText<'_>) -> Contents {
+        let lines = file.text.split_inclusive('\n');
+        Contents::Text {
             lines_total: lines.clone().count(),
             text: lines.take(self.last).skip(self.first - 1).collect(),
-        })
+            note: file.note(),
+        }
     }
 }
 
 impl Chat {
-    /// Reads a file for the pane's editor, which saves what it has read. The text is therefore never truncated.
+    /// Reads a file for the pane's editor, which saves what it has read. The text is therefore never truncated, and
+    /// a file with invalid bytes is refused.
     ///
     /// # Errors
     /// The path is not a file, the file is too large, or it is neither text nor an image.
@@ -76,7 +80,7 @@ impl Chat {
     pub async fn read(&self, path: &FilePath, lines: LineRange) -> Result<Contents, Error> {
         match image_type(path) {
             Some(media_type) => self.read_image(path, media_type, FILE_BYTES_MAX).await,
-            None => self.read_text(path, lines).await,
+            None => self.read_text(path, lines, |file| !file.is_lossy).await,
         }
     }
 
@@ -96,7 +100,7 @@ impl Chat {
                 self.read_image(path, media_type, MODEL_IMAGE_BYTES_MAX)
                     .await?
             }
-            None => self.read_text(path, lines).await?,
+            None => self.read_text(path, lines, |_| true).await?,
         };
         if let Contents::Text { text, .. } = &mut contents {
             let remedy = || "pass start_line and end_line, or use code".to_owned();
@@ -115,14 +119,27 @@ impl Chat {
         Ok(Contents::Image { media_type, bytes })
     }
 
-    async fn read_text(&self, path: &FilePath, lines: LineRange) -> Result<Contents, Error> {
+    async fn read_text(
+        &self,
+        path: &FilePath,
+        lines: LineRange,
+        accepts: fn(&FileText<'_>) -> bool,
+    ) -> Result<Contents, Error> {
         let bytes = self.read_whole(path, FILE_BYTES_MAX).await?;
-        let selected = spawn_blocking(move || lines.select(&bytes)).await;
+        let selected = spawn_blocking(move || {
+            let file = file_text::decode(&bytes).filter(accepts)?;
+            Some(lines.select(&file))
+        })
+        .await;
         let text = selected.expect("selecting lines does not panic");
         text.ok_or_else(|| Error::NotText { path: path.clone() })
     }
 
-    async fn read_whole(&self, path: &FilePath, bytes_max: u64) -> Result<Vec<u8>, Error> {
+    pub(super) async fn read_whole(
+        &self,
+        path: &FilePath,
+        bytes_max: u64,
+    ) -> Result<Vec<u8>, Error> {
         let file = self.file(path).await?;
         let bytes = file.bytes;
         if bytes > bytes_max {

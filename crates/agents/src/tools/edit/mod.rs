@@ -9,6 +9,9 @@ mod merge;
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
+
+use common::util::file_text::{self, FileEncoding};
 use runs::diff::{Replacement, line_number, replace, replacement_hunks};
 use serde::Deserialize;
 
@@ -27,6 +30,14 @@ pub struct EditInput {
     old_string: String,
     new_string: String,
     replace_all: Option<bool>,
+}
+
+/// How edited text becomes bytes again.
+#[derive(Clone, Copy)]
+enum Storage {
+    Text(FileEncoding),
+    /// Each character is one byte. This preserves a file with invalid bytes, in which only ASCII can be edited.
+    Bytes,
 }
 
 struct EditedFile {
@@ -59,28 +70,21 @@ fn edit(
     input: &EditInput,
     limit: &TimeLimit,
 ) -> Result<EditedFile, ToolError> {
-    // Latin-1 maps every byte to one character and back, so it preserves text in any encoding.
-    let latin1: String;
-    let (text, is_utf8) = match str::from_utf8(contents) {
-        Ok(text) => (text, true),
-        Err(_) if input.old_string.is_ascii() && input.new_string.is_ascii() => {
-            latin1 = contents.iter().copied().map(char::from).collect();
-            (latin1.as_str(), false)
-        }
-        Err(_) => {
-            return fail(format!(
-                "{name} is not UTF-8, so old_string and new_string must be ASCII. Use run_js for other changes."
-            ));
-        }
+    let Some((text, storage)) = editable_text(contents, input) else {
+        return fail(format!(
+            "{name} has bytes that no text reproduces, so this edit could change them. Use run_js."
+        ));
     };
+    let text = &*text;
+    let is_certain = matches!(storage, Storage::Text(encoding) if !encoding.is_guessed());
     let replaces_all = input.replace_all == Some(true);
     // Overlapping matches make a single replacement ambiguous.
     let mut matches = find::exact(text, &input.old_string, !replaces_all, limit)?;
-    let is_loose = matches.is_empty() && !replaces_all && is_utf8;
+    let is_loose = matches.is_empty() && !replaces_all && is_certain;
     if is_loose {
         matches = find::similar_lines(text, &input.old_string, limit)?;
     }
-    if !is_utf8
+    if !is_certain
         && matches
             .iter()
             .any(|range| may_split_character(text, range.start))
@@ -139,16 +143,43 @@ fn edit(
         ""
     };
     let hunks = replacement_hunks(text, &replacements);
-    let report = format!("Replaced {count} occurrence{plural} in {name}{note}.\n{hunks}");
-    let contents = if is_utf8 {
-        contents.into_bytes()
-    } else {
-        contents.chars().map(|character| character as u8).collect()
+    let guess = match storage {
+        Storage::Text(encoding) if encoding.is_guessed() => {
+            format!(" It stays in {encoding}, which is a guess.")
+        }
+        _ => String::new(),
+    };
+    let report = format!("Replaced {count} occurrence{plural} in {name}{note}.{guess}\n{hunks}");
+    let contents = match storage {
+        Storage::Bytes => contents.chars().map(|character| character as u8).collect(),
+        Storage::Text(encoding) => match encoding.encode(&contents) {
+            Some(bytes) => bytes,
+            None => {
+                return fail(format!(
+                    "{name} seems to be in {encoding}, which lacks a character of new_string. Use write, which saves \
+                     UTF-8, or run_js."
+                ));
+            }
+        },
     };
     Ok(EditedFile { contents, report })
 }
 
-/// In Shift JIS, GB 18030 and Big5, the second byte of a character can look like ASCII from `0` upwards.
+/// The text of a file, such that storing it again gives the same bytes.
+fn editable_text<'a>(contents: &'a [u8], input: &EditInput) -> Option<(Cow<'a, str>, Storage)> {
+    let file = file_text::decode(contents)?;
+    let encoding = file.encoding;
+    if encoding.encode(&file.text).as_deref() == Some(contents) {
+        return Some((file.text, Storage::Text(encoding)));
+    }
+    let extends_ascii = encoding.is_utf8() || encoding.is_guessed();
+    let latin1: String = contents.iter().copied().map(char::from).collect();
+    (extends_ascii && input.old_string.is_ascii() && input.new_string.is_ascii())
+        .then_some((Cow::Owned(latin1), Storage::Bytes))
+}
+
+/// In Shift JIS, GB 18030 and Big5, the second byte of a character can look like ASCII from `0` upwards. A wrong
+/// guess would not show that.
 fn may_split_character(text: &str, position: usize) -> bool {
     text[..position].ends_with(|before: char| !before.is_ascii())
         && text[position..].starts_with(|first: char| first >= '0')

@@ -41,7 +41,13 @@ fn refuses_text_that_is_absent_or_ambiguous() {
         check("-\n", "—", "", None, all);
         check("it's", "’", "", None, all);
         assert_eq!(edited(b"a\xe9", "a", "b", all).unwrap(), b"b\xe9");
-        assert_eq!(edited(b"a\xe9", "a", "é", all), None);
+        assert_eq!(edited(b"a\xe9", "a", "😀", all), None);
+        let western = edited(b"Zo\xe9;\xe9tat", "Zoé", "Noël", all);
+        assert_eq!(western.unwrap(), b"No\xebl;\xe9tat");
+        let wide = edited(b"\xff\xfea\0b\0", "ab", "é", all);
+        assert_eq!(wide.unwrap(), b"\xff\xfe\xe9\0");
+        let damaged = edited(b"\xef\xbb\xbf a\xff", "a", "b", all);
+        assert_eq!(damaged.unwrap(), b"\xef\xbb\xbf b\xff");
         assert_eq!(edited(b"\x83A", "A", "b", all), None);
     }
     check("a - b\n", "a — b", "c", None, true);

@@ -8,6 +8,7 @@ mod report;
 use std::io;
 use std::rc::Rc;
 
+use common::util::file_text::is_binary;
 use grep_matcher::Matcher as _;
 use grep_searcher::{Searcher, SearcherBuilder, Sink, SinkMatch};
 use runs::files::view::{Inode, below, join};
@@ -18,7 +19,7 @@ use self::pattern::Pattern;
 use self::report::{Line, Report, SearchedFile};
 use super::context::{
     FILE_BYTES_MAX, SKIPPED_DIRECTORIES, TimeLimit, ToolContext, ToolError, absolute, decode,
-    display, fail, if_accessible, is_binary,
+    display, fail, if_accessible,
 };
 
 const CONTEXT_LINES_MAX: usize = 50;
@@ -73,7 +74,7 @@ pub(super) fn run(context: &mut ToolContext, input: &GrepInput) -> Result<String
         Some(Inode::Directory) => search.directory(&path, &root.real, input)?,
         Some(_) => {
             let contents = search.context.read_text(&path, &root)?;
-            search.file(&path, contents)?;
+            search.file(&path, &contents)?;
         }
     }
     search.confirm_candidates()?;
@@ -145,7 +146,7 @@ impl Search<'_> {
                         Some(contents) if !is_binary(&contents) => {
                             self.file(
                                 &join(named_root, below(&path, root).unwrap_or(&path)),
-                                contents.into(),
+                                &contents,
                             )?;
                         }
                         _ => self.unsearched_files += 1,
@@ -157,11 +158,13 @@ impl Search<'_> {
         Ok(())
     }
 
-    fn file(&mut self, path: &str, contents: Vec<u8>) -> Result<(), ToolError> {
+    fn file(&mut self, path: &str, contents: &[u8]) -> Result<(), ToolError> {
+        let shown = decode(contents);
         let file = Rc::new(SearchedFile {
             index: self.searched_files,
             name: display(path).to_owned(),
-            text: decode(contents),
+            text: shown.text,
+            note: shown.note,
         });
         self.searched_files += 1;
         let mut start = 0;

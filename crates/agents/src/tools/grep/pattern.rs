@@ -21,7 +21,7 @@ pub(super) struct Pattern {
     pub matcher: RegexMatcher,
     /// Whether `matcher` finds no other lines.
     pub is_exact: bool,
-    /// Whether a match cannot depend on line endings, a byte order mark or the replacement of invalid UTF-8.
+    /// Whether a match cannot depend on line endings or a byte order mark.
     ignores_decoding: bool,
 }
 
@@ -50,12 +50,10 @@ impl Pattern {
 
     /// Whether a file is known to have no match without decoding it, which takes longer than the search.
     pub fn is_absent_from(&self, contents: &[u8]) -> bool {
-        let is_decoded = || {
-            memchr::memchr(b'\r', contents).is_none()
-                && str::from_utf8(contents).is_ok_and(|text| !text.starts_with('\u{FEFF}'))
-        };
+        let is_decoded =
+            |text: &str| memchr::memchr(b'\r', contents).is_none() && !text.starts_with('\u{FEFF}');
         matches!(self.matcher.find_candidate_line(contents), Ok(None))
-            && (self.ignores_decoding || is_decoded())
+            && str::from_utf8(contents).is_ok_and(|text| self.ignores_decoding || is_decoded(text))
     }
 }
 
@@ -195,11 +193,12 @@ mod tests {
 
     #[test]
     fn a_file_that_matches_only_when_decoded_is_searched() {
-        let contents = b"\xef\xbb\xbfa\xe9b\r\n";
-        for source in ["^a", "b$", "a.b", r"a\Sb", "a[^x]b", "a\u{FFFD}", r"\ba"] {
+        let contents = "\u{FEFF}aéb\r\n".as_bytes();
+        for source in ["^a", "b$", "a.b", r"a\Sb", "a[^x]b", r"\ba"] {
             assert!(!Pattern::new(source).is_absent_from(contents), "{source}");
         }
         assert!(Pattern::new(r"a\.b").is_absent_from(contents));
+        assert!(!Pattern::new("ab").is_absent_from(b"\xff\xfea\0b\0"));
     }
 
     /// `regress` is an independent implementation of JavaScript's regular expressions.

@@ -12,6 +12,8 @@ pub(super) struct SearchedFile {
     pub index: usize,
     pub name: String,
     pub text: String,
+    /// Names an encoding that was guessed.
+    pub note: Option<String>,
 }
 
 pub(super) struct Line {
@@ -32,6 +34,8 @@ pub(super) struct Report {
     context_lines: usize,
     /// The rows by file index and line number.
     rows: BTreeMap<(usize, u64), String>,
+    /// What the model must know about the decoding of the files with matches, by file index.
+    notes: BTreeMap<usize, String>,
     matches: usize,
 }
 
@@ -53,7 +57,15 @@ impl Report {
         if self.is_full() {
             return;
         }
-        let SearchedFile { index, name, text } = &*line.file;
+        let SearchedFile {
+            index,
+            name,
+            text,
+            note,
+        } = &*line.file;
+        if let Some(note) = note {
+            self.notes.insert(*index, format!("[{name}: {note}]"));
+        }
         let row = format!("{name}:{}:{}", line.number, excerpt(line.text(), offset));
         self.rows.insert((*index, line.number), row);
         let before = (1..line.number)
@@ -89,6 +101,7 @@ impl Report {
                 "[files that git ignores were skipped; set skip_ignored to false to search them]",
             ));
         }
+        rows.extend(self.notes.values().map(String::as_str));
         let mut text = rows.join("\n");
         if self.is_full() {
             text += "\n[more matches; narrow the pattern or the path]";

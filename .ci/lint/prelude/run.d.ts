@@ -58,6 +58,9 @@ declare namespace Prelude {
 
     // console/
     identify: (object: object) => { name: string | null; tag: string };
+    behindProxies: (value: object) => any;
+    hookOf: (object: object) => { hasJson: boolean } | undefined;
+    prototypeOf: (object: object) => object | null;
     ownData: (object: object, key: PropertyKey) => unknown;
 
     // run/lifetime
@@ -69,14 +72,23 @@ declare namespace Prelude {
     hasResources: () => boolean;
     suppressError: (error: unknown, suppressed: unknown) => Error;
 
-    // run/json_loss
-    JsonLossTracker: unknown;
-
-    // run/render
+    // run/json
+    JsonWriter: unknown;
+    retainedJsonWriter: unknown;
+    /** Writes JSON with exact numbers, or throws a `TypeError` that begins with the name of the value that has no JSON form. */
+    exactJson: (value: unknown, nameOf: (loss: JsonLoss) => string) => { json: string | undefined; hasLiterals: boolean };
     hasJson: (value: unknown) => boolean;
 
     // run/warm_up_tools
     warmUpTools: () => Promise<void>;
+  }
+
+  /** A value without a JSON form. */
+  interface JsonLoss {
+    key: string;
+    /** The way from the root, such as `.rows[0]`. */
+    path: string;
+    reason: string;
   }
 
   interface RacedCall {

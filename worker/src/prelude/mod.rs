@@ -109,7 +109,7 @@ pub struct RenderedValue {
     pub text_bytes: u64,
     /// The text was truncated or the JSON was omitted.
     pub truncated: bool,
-    /// Names the values whose data is missing from `json`.
+    /// Names the value that has no JSON form, or that became `null`.
     pub warning: Option<String>,
     /// `json` is complete, and was made from nothing but arrays, object literals and primitives.
     pub is_plain_data: bool,

@@ -1,4 +1,4 @@
-"""Converts Python values to JSON. A conversion that loses data gives a warning in a result, and an error elsewhere."""
+"""Converts Python values to JSON. A result that has no JSON form is only text, and any other such value is an error."""
 
 import dataclasses
 import re
@@ -142,9 +142,9 @@ class _Encoder:
         steps = "".join(f"[{step!r}]" for step in self._path)
         return ("value" if self._is_strict else "result") + texts.cut(steps, FALLBACK_BYTES_MAX)[0]
 
-    def _record_change(self, what: str, replacement: str, error: type[Exception] = ValueError) -> None:
+    def _record_change(self, what: str, replacement: str) -> None:
         if self._is_strict:
-            raise error(f"JSON cannot hold {self._location()} ({what})")
+            raise ValueError(f"JSON cannot hold {self._location()} ({what})")
         self.change_count += 1
         if len(self.changes) < CHANGES_NAMED_MAX:
             self.changes.append(f"{self._location()} ({what}) became {replacement}")
@@ -251,8 +251,7 @@ class _Encoder:
             return self._array(value)
         if not self._is_strict and (not self._path or figures.is_artist(value)):
             raise _NoJsonError
-        self._record_change(type(value).__name__, "its text", TypeError)
-        return self._encode(texts.describe(value, FALLBACK_BYTES_MAX)[0])
+        raise TypeError(f"JSON cannot hold {self._location()} ({type(value).__name__})")
 
     def _ndarray(self, array: Any) -> str:
         if array.ndim == 0:

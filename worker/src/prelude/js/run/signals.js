@@ -5,7 +5,7 @@
 // for that step, and such a signal goes to `inbox` and from there to the next wait that asks for the same.
 
 const {
-  DateNow, Error, JSONParse, JSONStringify, MathTrunc, Promise, ReflectOwnKeys, RegExpPrototypeExec, TypeError, defineGlobal,
+  DateNow, Error, JSONParse, MathTrunc, Promise, ReflectOwnKeys, RegExpPrototypeExec, TypeError, defineGlobal,
   list, requireDictionary,
 } = internal.primordials;
 const {
@@ -231,7 +231,7 @@ const { signal } = {
       const { question, schema, timeout } = options ?? { __proto__: null };
       const untilMs = timeout === undefined ? 0 : MathTrunc(DateNow() + toWaitMs(timeout, "signal: timeout"));
       // A copy, since the wait may ask again after the code has changed its object.
-      const schemaJson = JSONStringify(schema);
+      const schemaJson = internal.exactJson(schema, ({ path }) => `signal: schema${path}`).json;
       const copy = schemaJson === undefined ? undefined : JSONParse(schemaJson);
       /** @type {Wait} */
       const created = {

@@ -103,6 +103,7 @@ pub(super) fn files(arguments: &mut Arguments) -> Result<Option<Arc<RunFileReque
     let files = RunFileRequest {
         inline: arguments.collection::<UniqueFiles>("files")?.0,
         returned: arguments.collection("return_files")?,
+        accepts_links: true,
         ..RunFileRequest::default()
     };
     let has_files = !files.inline.is_empty() || !files.returned.is_empty();

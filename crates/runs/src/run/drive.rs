@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use common::fair_semaphore::FairPermit;
 use futures::future::BoxFuture;
+use sessions::Scope;
 use sessions::phases::Phase;
 use stored_data::engines::EngineGate;
 use tokio::runtime::Handle;
@@ -19,7 +20,7 @@ use super::limits::Limits;
 use super::record::{ExecutionEnd, ExecutionRecord};
 use super::runs::Inner;
 use super::{Error, LocalTemplate, StoredReply, TemplateStart, outcome, script_hints, svg};
-use crate::workspace::Workspace;
+use crate::workspace::{Delivery, Workspace};
 use supervisor::{FinishedRun, Outcome, RunHost as _, RunRequest};
 
 /// The future that runs one execution. It must outlive its caller: if dropped midway, it could leave the record
@@ -100,7 +101,7 @@ impl FinishGuard {
         cpu: Duration,
         limits: &Limits,
     ) -> Result<StoredReply, Error> {
-        let mut delivered = None;
+        let mut delivery = Delivery::default();
         let mut random_state_packages = Vec::new();
         let mut warnings = Vec::new();
         let is_paused = matches!(&ended, Outcome::Done(done) if done.paused.is_some());
@@ -118,7 +119,10 @@ impl FinishGuard {
             }
             random_state_packages = sessions::bounded_package_names(&done.random_state_packages);
             let bytes_max = limits.run.result_bytes_max;
-            delivered = workspace.deliver(done, bytes_max, &mut warnings).await?;
+            let is_in_session = matches!(self.record.context.origin, Some(Scope::Session(_)));
+            delivery = workspace
+                .deliver(done, bytes_max, is_in_session, &mut warnings)
+                .await?;
             if self.record.context.cleanup.has_using && !done.supports_top_level_using {
                 warnings.push(super::cleanup::OLD_ENGINE_WARNING.to_owned());
             }
@@ -126,7 +130,7 @@ impl FinishGuard {
             if limits.script_timeout_ms_max.is_some() {
                 ScriptOutcome::of(done)?;
                 self.record.context.commands.require_options_support()?;
-                if let Some(delivered) = &mut delivered {
+                if let Some(delivered) = &mut delivery.attachments {
                     let discarded = std::mem::take(&mut Arc::make_mut(delivered).discarded);
                     warnings.extend(super::discarded_warning(&discarded));
                 }
@@ -152,7 +156,10 @@ impl FinishGuard {
                 self.inner.config.python.is_some(),
             );
         }
-        reply.delivered = delivered;
+        reply.delivered = delivery.attachments;
+        if !is_paused {
+            outcome::report_undelivered(&mut reply, &delivery.undelivered);
+        }
         reply.random_state_packages = random_state_packages;
         reply.warnings.append(&mut warnings);
         self.record.context.commands.attach_streams(&mut reply);

@@ -110,7 +110,10 @@ pub(crate) fn request_digest(request: &ExecutionRequest) -> Digest {
         hash.update(template);
     }
     if let Some(files) = &request.files {
-        hash.update(serde_json::to_vec(files).expect("plain data serializes to JSON"));
+        // This is a property of the front end, and stored digests lack it.
+        let mut files = files.as_ref().clone();
+        files.accepts_links = false;
+        hash.update(serde_json::to_vec(&files).expect("plain data serializes to JSON"));
     }
     if let Some(tools) = &request.client_tools {
         hash.update(b"client_tools");

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use common::error_code::{CallerError as _, ErrorCode};
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde::Deserialize;
 use worker_protocol::{Done, PICTURES_MAX, ResultFile, picture_type};
 
 use super::{
-    Base64, Entry, EntryKind, FileLabel, FileLookup, FilePath, Picture, Refusal, RunAttachments,
-    Workspace, WrittenFiles,
+    Base64, Entry, EntryKind, Failure, FileLabel, FileLookup, FilePath, Picture, Refusal,
+    RunAttachments, Workspace, WrittenFiles,
 };
 
 /// Maximum number of oversized, of discarded and of written files that a reply names.
@@ -21,23 +22,80 @@ struct ChangeResult {
     created: bool,
 }
 
+/// Why a requested file is not in the reply.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UndeliveredFile {
+    #[error("{0}")]
+    Refused(Refusal),
+    #[error(
+        "{path:?} is {bytes} bytes, which exceeds what is left of `result_bytes` ({bytes_max})"
+    )]
+    TooLarge {
+        path: String,
+        bytes: u64,
+        bytes_max: u64,
+    },
+    #[error("the {bytes} bytes of the File {name:?} exceed `result_bytes` ({bytes_max})")]
+    ResultTooLarge {
+        name: String,
+        bytes: u64,
+        bytes_max: u64,
+    },
+    #[error("{path:?} is hidden by the result, a different File of that name")]
+    Hidden { path: String },
+    #[error("{path:?} cannot be read: {failure}")]
+    Unreadable { path: String, failure: Failure },
+}
+
+impl UndeliveredFile {
+    /// The error code and the remedy.
+    pub(crate) fn code_and_hint(&self) -> (ErrorCode, &'static str) {
+        match self {
+            Self::Refused(refusal) => (
+                refusal.code(),
+                "check that the code writes each path in `return_files`; to return whatever it writes, name a directory",
+            ),
+            Self::TooLarge { .. } | Self::ResultTooLarge { .. } => (
+                ErrorCode::ResultTooLarge,
+                "raise `result_bytes`, or write the file in a session and download it from there",
+            ),
+            Self::Hidden { .. } => (ErrorCode::FileConflict, "rename one of them"),
+            Self::Unreadable { .. } => (
+                ErrorCode::Unavailable,
+                "if the run has a session, download the file from there",
+            ),
+        }
+    }
+}
+
+/// What a finished run returns.
+#[derive(Default)]
+pub(crate) struct Delivery {
+    pub attachments: Option<Arc<RunAttachments>>,
+    pub undelivered: Vec<UndeliveredFile>,
+}
+
 impl Workspace {
-    /// Collects the image and files that a finished run returns, with at most `bytes_max` of files in total. Adds a
-    /// warning for files that are omitted.
+    /// Collects the image and files that a finished run returns, with at most `bytes_max` of files in total.
     ///
     /// # Errors
     /// Fails if the worker rejected the request's files. The run must then not be committed.
-    pub async fn deliver(
+    pub(crate) async fn deliver(
         self: &Arc<Self>,
         done: &Done,
         bytes_max: u64,
+        is_in_session: bool,
         warnings: &mut Vec<String>,
-    ) -> Result<Option<Arc<RunAttachments>>, Refusal> {
+    ) -> Result<Delivery, Refusal> {
         let mut delivered = RunAttachments::default();
+        let mut undelivered = Vec::new();
         warnings.extend(self.take_mount_warning());
         warnings.extend(add_pictures(&mut delivered, done, bytes_max));
         if let Some(handed) = &done.handed {
-            add_files(&mut delivered, handed, bytes_max, warnings);
+            if let Some(file) = &handed.file {
+                undelivered.extend(add_result_file(&mut delivered, file, bytes_max).err());
+            }
+            add_discarded_files(&mut delivered, handed);
             delivered.figures = figures(handed, bytes_max).unwrap_or_default();
             delivered.written = written_files(handed).unwrap_or_default();
         }
@@ -54,9 +112,17 @@ impl Workspace {
             delivered.created = changed?.created;
         }
         if done.paused.is_none() && request.is_some_and(|it| !it.returned.is_empty()) {
-            Box::pin(self.collect_files(done, bytes_max, &mut delivered, warnings)).await;
+            undelivered.extend(Box::pin(self.collect_files(done, bytes_max, &mut delivered)).await);
         }
-        Ok((delivered != RunAttachments::default()).then(|| Arc::new(delivered)))
+        if is_in_session && request.is_some_and(|request| request.accepts_links) {
+            undelivered.retain(|file| {
+                !matches!(file, UndeliveredFile::TooLarge { path, .. } if delivered.oversized.contains_key(path))
+            });
+        }
+        Ok(Delivery {
+            attachments: (delivered != RunAttachments::default()).then(|| Arc::new(delivered)),
+            undelivered,
+        })
     }
 
     async fn has_contents(self: &Arc<Self>, file: Entry, contents: &[u8]) -> bool {
@@ -69,14 +135,13 @@ impl Workspace {
         parts.is_ok_and(|parts| parts.concat() == contents)
     }
 
-    /// Adds the files that `return_files` selects to `delivered`.
+    /// Adds the files that `return_files` selects to `delivered`, and returns those that it cannot add.
     async fn collect_files(
         self: &Arc<Self>,
         done: &Done,
         bytes_max: u64,
         delivered: &mut RunAttachments,
-        warnings: &mut Vec<String>,
-    ) {
+    ) -> Vec<UndeliveredFile> {
         let (mut entries, mut missing) = (Vec::new(), Vec::new());
         for found in FileLookup::parse_all(done).unwrap_or_else(|refusal| vec![Err(refusal)]) {
             match found {
@@ -89,7 +154,7 @@ impl Workspace {
                     entries.extend(below.into_iter().map(|it| (path(it.name.clone()), it)));
                     entries.push((top.to_string(), itself));
                 }
-                Err(refusal) => missing.push(refusal.to_string()),
+                Err(refusal) => missing.push(UndeliveredFile::Refused(refusal)),
             }
         }
         entries.retain(|(_, entry)| entry.kind == EntryKind::File);
@@ -102,17 +167,17 @@ impl Workspace {
                 if result_file.is_some_and(|file| file.name == path)
                     && !self.has_contents(entry, returned.as_bytes()).await
                 {
-                    missing.push(format!(
-                        "{path:?} was omitted because the result is a different File of that name; rename one of them"
-                    ));
+                    missing.push(UndeliveredFile::Hidden { path });
                 }
                 continue;
             }
             let bytes = entry.bytes;
             let Some(left) = bytes_left.checked_sub(bytes.saturating_add(path.len() as u64)) else {
-                missing.push(format!(
-                    "{path:?} is {bytes} bytes, which exceeds what is left of `result_bytes`"
-                ));
+                missing.push(UndeliveredFile::TooLarge {
+                    path: path.clone(),
+                    bytes,
+                    bytes_max,
+                });
                 if delivered.oversized.len() < NAMED_FILES_MAX && is_path(&path) {
                     delivered.oversized.insert(path, bytes);
                 }
@@ -122,17 +187,10 @@ impl Workspace {
             let parts = entry.read(0..bytes, |id| self.pack(id)).boxed();
             match parts.try_collect::<Vec<_>>().await {
                 Ok(parts) => drop(delivered.files.insert(path, parts.concat().into())),
-                Err(failure) => missing.push(format!("{path:?}: {failure}")),
+                Err(failure) => missing.push(UndeliveredFile::Unreadable { path, failure }),
             }
         }
-        match &missing[..] {
-            [] => {}
-            [only] => warnings.push(format!("`return_files`: {only}")),
-            [first, others @ ..] => warnings.push(format!(
-                "`return_files`: {first}; {} more were omitted",
-                others.len()
-            )),
-        }
+        missing
     }
 }
 
@@ -204,16 +262,8 @@ fn written_files(handed: &worker_protocol::RunAttachments) -> Option<WrittenFile
     (written.sizes.len() <= NAMED_FILES_MAX).then_some(written)
 }
 
-/// Adds the returned `File`, and the names of discarded files.
-fn add_files(
-    delivered: &mut RunAttachments,
-    handed: &worker_protocol::RunAttachments,
-    bytes_max: u64,
-    warnings: &mut Vec<String>,
-) {
-    if let Some(file) = &handed.file {
-        warnings.extend(add_result_file(delivered, file, bytes_max).err());
-    }
+/// Adds the names of discarded files.
+fn add_discarded_files(delivered: &mut RunAttachments, handed: &worker_protocol::RunAttachments) {
     // Code often writes a file and then returns its contents, in which case nothing is lost.
     let is_returned = |path: &str| {
         let name = path.rsplit('/').next().unwrap_or(path);
@@ -228,20 +278,20 @@ fn add_files(
     delivered.discarded = discarded.cloned().collect();
 }
 
-/// Adds a returned `File`, or returns the warning that explains why it is too large.
+/// Adds a returned `File`, unless it is too large.
 fn add_result_file(
     delivered: &mut RunAttachments,
     file: &ResultFile,
     bytes_max: u64,
-) -> Result<(), String> {
+) -> Result<(), UndeliveredFile> {
     let label = FileLabel::from(file);
     let contents = file.contents.as_ref();
     let Some(contents) = contents.filter(|it| it.len() as u64 <= bytes_max) else {
-        return Err(format!(
-            "the File {:?} was not returned because its {} bytes exceed `result_bytes` ({bytes_max}); raise that \
-             limit, or write the file in a session and name it in `return_files`",
-            label.name, file.size_bytes
-        ));
+        return Err(UndeliveredFile::ResultTooLarge {
+            name: label.name,
+            bytes: file.size_bytes,
+            bytes_max,
+        });
     };
     delivered
         .files

@@ -30,6 +30,7 @@ pub(crate) use self::refusal::errno_name;
 pub use attachments::{Base64, FileContents, Picture, RunAttachments, WrittenFiles};
 pub(crate) use attachments::{FileLabel, OutputStreams};
 pub use change::{Change, ChangeKind, Conditions, ContentTag, FileInputs, TagMatch};
+pub(crate) use delivery::{Delivery, UndeliveredFile};
 pub use entry::{Entry, EntryKind, FileLookup};
 pub(crate) use entry::{FileQuery, Source};
 pub use failure::Failure;

@@ -44,6 +44,9 @@ pub struct RunFileRequest {
     pub conditions: Conditions,
     /// The files and directories to return in the reply.
     pub returned: Vec<FilePath>,
+    /// The reply links to a session's files, so a file that is too large for it still counts as returned.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub accepts_links: bool,
     /// Lets a run that can make no host calls install packages. It is set only for a run on this node.
     #[serde(skip)]
     pub may_install: bool,
@@ -169,6 +172,7 @@ impl Workspace {
             false => Arc::clone(request),
             true => Arc::new(RunFileRequest {
                 returned: request.returned.clone(),
+                accepts_links: request.accepts_links,
                 ..RunFileRequest::default()
             }),
         });

@@ -17,6 +17,7 @@ use super::commands::script::{self, ScriptOutcome};
 use super::limits::Limits;
 use super::reply::NOT_RUN;
 use super::{Error, ExecutionError, NOT_REPEATED, Status, StoredReply, script_hints};
+use crate::workspace::UndeliveredFile;
 
 /// Maximum size of a message, stack trace or warning. The node does not trust the worker to limit them.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -78,9 +79,34 @@ pub fn is_permanent_error(code: ErrorCode) -> bool {
             | ErrorCode::InvalidRequest
             | ErrorCode::SessionsOff
             | ErrorCode::Forbidden
+            | ErrorCode::ResultTooLarge
+            | ErrorCode::FileNotFound
             | ErrorCode::HeapNotFound
             | ErrorCode::TemplateNotFound
     )
+}
+
+/// Fails a run whose reply lacks a requested file. A run or script that has failed anyway keeps its own outcome.
+pub(super) fn report_undelivered(reply: &mut StoredReply, files: &[UndeliveredFile]) {
+    let Some((first, others)) = files.split_first() else {
+        return;
+    };
+    let message = match others.len() {
+        0 => format!("a requested file was not returned: {first}"),
+        count => format!("{} requested files were not returned: {first}", count + 1),
+    };
+    let message = truncated(message, MESSAGE_BYTES_MAX);
+    if reply.status != Status::Completed || reply.exit_code.is_some_and(|code| code != 0) {
+        reply.warnings.push(message);
+        return;
+    }
+    let (code, hint) = first.code_and_hint();
+    let message = format!("the code ran to completion, but {message}");
+    reply.status = Status::Failed;
+    reply.error = Some(ExecutionError {
+        hint: Some(hint.into()),
+        ..ExecutionError::new(code, "FileNotReturned", message)
+    });
 }
 
 /// The reply for an execution that a caller cancelled.

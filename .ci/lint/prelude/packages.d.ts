@@ -5,7 +5,6 @@ declare namespace Prelude {
     fileOfFunction: (value: unknown) => unknown;
     filesOnStack: () => string;
     namespaceOfModule: (number: number) => object;
-    noteRandomState: (packageName: string) => void;
     warn: (text: string) => void;
   }
 

@@ -8,6 +8,8 @@ declare namespace Prelude {
     checkpoint: () => void;
     exitRun: (error: Error | undefined) => void;
     nowMs: () => number;
+    /** Like `nowMs`, without the time between runs. */
+    activeMs: () => number;
     /** Like `Date.now`, for a time that the run's code does not receive. */
     untrackedDateMs: () => number;
     /** Fails the run with an error, bypassing all listeners. */
@@ -19,6 +21,7 @@ declare namespace Prelude {
   interface Internal {
     inspect: (value: unknown, depth?: number, charsMax?: number) => string;
     process: any;
+    forgetFormatters: () => void;
     reportException: (error: unknown) => void;
 
     // time/ticks

@@ -106,7 +106,6 @@ const FILES: &[(&str, &str)] = embed![
     "location.js",
     "main.js",
     "matrix_products.js",
-    "monotonic_clock.js",
     "mounted_databases.js",
     "open_files.js",
     "operations.js",

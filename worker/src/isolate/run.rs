@@ -57,6 +57,7 @@ impl Isolate<'_, '_, '_> {
             clock::set_realtime_ms(time_ms);
         }
         clock::resume(run.virtual_clock);
+        self.state.idle_time.begin_run();
         if run.ask() == RunAction::RenderSvg {
             return crate::svg::render_run(run);
         }
@@ -102,8 +103,6 @@ impl Isolate<'_, '_, '_> {
         }
         done.supports_python = true;
         done.warnings.extend(self.state.warnings.take());
-        done.random_state_packages
-            .clone_from(&self.state.random_state_packages.borrow());
         done.has_loaded_python = self.state.has_python.get() && !had_python;
         done.python_glue_revision = self.state.python_glue_revision.get();
         let has_read = nondeterminism::take() || self.prelude.random_state() != random_state;
@@ -113,6 +112,7 @@ impl Isolate<'_, '_, '_> {
             done.wait_trace = crate::wait_trace::take();
         }
         if !is_stateless {
+            self.state.idle_time.end_run();
             // SAFETY: the run's code has returned.
             unsafe { wasm_stacks::release_deep_stacks() };
         }
@@ -260,13 +260,10 @@ impl<'s> Evaluator<'_, 's, '_> {
                     .handed
                     .as_ref()
                     .is_some_and(|handed| !handed.nested_pictures.is_empty());
-                let exception = if has_images {
-                    ", except images, which are returned separately"
-                } else {
-                    ""
-                };
-                done.warnings
-                    .extend(rendered.warning.map(|warning| warning + exception));
+                // Encoding an image that is returned anyway would be bad advice.
+                if !has_images || done.result_json.is_some() {
+                    done.warnings.extend(rendered.warning);
+                }
                 Ok(())
             }
             Err(thrown) => {

@@ -11,7 +11,7 @@ const { validateArray, validateString } = require("internal:validators");
 const versions = require("internal:versions");
 const emitWarning = require("internal:warnings");
 const { process } = internal;
-const { memoryUsage, nowMs, v8Version } = host;
+const { activeMs, memoryUsage, nowMs, v8Version } = host;
 
 const PATH = "/usr/local/bin/node";
 // No user here is anybody outside: these are the first that a Linux machine gives.
@@ -103,7 +103,7 @@ const members = {
     }),
     writeReport: failing("report.writeReport", "use process.memoryUsage()"),
   },
-  resourceUsage: () => ({ userCPUTime: Math.round(nowMs() * 1000), systemCPUTime: 0, maxRSS: Math.ceil(memory().rss / 1024) }),
+  resourceUsage: () => ({ userCPUTime: Math.round(activeMs() * 1000), systemCPUTime: 0, maxRSS: Math.ceil(memory().rss / 1024) }),
   setSourceMapsEnabled: (value) => void value,
   setUncaughtExceptionCaptureCallback: uncaught.setUncaughtExceptionCaptureCallback,
   umask,

@@ -3,6 +3,7 @@
 pub mod array_buffers;
 mod cleanup;
 mod console;
+mod idle_time;
 mod paused_program;
 
 use std::cell::{Cell, RefCell};
@@ -12,6 +13,7 @@ use worker_protocol::{Fatal, FatalKind, from_worker};
 
 pub use self::cleanup::{Cleanup, SavedOutcome};
 use self::console::ConsoleBuffer;
+use self::idle_time::IdleTime;
 pub use self::paused_program::PausedProgram;
 use crate::channel;
 
@@ -37,8 +39,6 @@ pub struct State {
     pub console: RefCell<ConsoleBuffer>,
     /// The warnings that the prelude has added to this run.
     pub warnings: RefCell<Vec<String>>,
-    /// The loaded packages whose random state is in the heap.
-    pub random_state_packages: RefCell<Vec<String>>,
     /// The first uncaught error from a timer, listener or microtask.
     pub uncaught: RefCell<Option<v8::Global<v8::Value>>>,
     /// Set from a call of `process.exit()` until the end of its run.
@@ -61,6 +61,8 @@ pub struct State {
     pub is_template_setup: Cell<bool>,
     /// When the first run in this heap began, in nanoseconds of monotonic time.
     pub started_ns: Cell<i64>,
+    /// The time between this heap's runs.
+    pub idle_time: IdleTime,
     /// The durable program that is paused in this heap.
     pub program: RefCell<Option<Box<PausedProgram>>>,
     /// The context of user code, for callbacks to which V8 passes none.

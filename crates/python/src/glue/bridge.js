@@ -8,7 +8,6 @@ import { runCommand, setAlarm } from "./commands.js";
 import { trackDatabases } from "./databases.js";
 import { fileActivity, fileVersion, mountSessionFiles } from "./files.js";
 import { localTimeFunctions } from "./local_time.js";
-import { noteIdleTime } from "./monotonic_clock.js";
 import { trackMountedDatabases } from "./mounted_databases.js";
 import { createOperations } from "./operations.js";
 import { trackTransactions } from "./transactions.js";
@@ -81,7 +80,6 @@ export function installBridge(pyodide, host) {
   let knownSecrets = "";
   return {
     beforeRun() {
-      noteIdleTime();
       refresh();
       // Comparing here saves a call into Python in all runs whose secrets are unchanged.
       const secrets = listSecrets();

@@ -6,7 +6,6 @@ import { constants, readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
 import { replaceTimeFunctions } from "./local_time.js";
 import { currentFrameIndex } from "./location.js";
-import { replaceMonotonicClock } from "./monotonic_clock.js";
 import { installTimeZones } from "./time_zones.js";
 
 /** Libraries keep their caches here, because the home directory is the workspace. */
@@ -140,7 +139,6 @@ export async function loadRuntime(host) {
   WebAssembly.instantiate = (source, imports) => {
     observeFileControl(imports?.env, () => module);
     replaceTimeFunctions(imports?.env, () => module);
-    replaceMonotonicClock(imports?.env, () => module);
     return instantiate(source, imports);
   };
   try {

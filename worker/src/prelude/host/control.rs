@@ -41,6 +41,18 @@ pub fn now_ms(
     untracked_now_ms(scope, arguments, result);
 }
 
+/// `activeMs()`: like `nowMs`, without the time between runs.
+pub fn active_ms(
+    _scope: &mut v8::PinScope<'_, '_>,
+    _arguments: v8::FunctionCallbackArguments<'_>,
+    mut result: v8::ReturnValue<'_, v8::Value>,
+) {
+    nondeterminism::record();
+    let state = State::current();
+    let since = clock::coarse_monotonic_ns() - state.started_ns.get() - state.idle_time.total_ns();
+    result.set_double((since / STEP_NS * STEP_NS) as f64 / 1e6);
+}
+
 /// `recordClockRead()`: reports that the run's code receives a time from one of the untracked clocks.
 pub fn record_clock_read(
     _scope: &mut v8::PinScope<'_, '_>,

@@ -35,6 +35,7 @@ mod python;
 mod sqlite;
 mod stack_trace;
 mod text;
+mod time_zone;
 mod url;
 mod vm;
 
@@ -103,6 +104,8 @@ pub fn object<'s>(scope: &mut v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Object>
     define!(scope, host, {
         "print" => control::print,
         "nowMs" => control::now_ms,
+        "activeMs" => control::active_ms,
+        "setTimeZone" => time_zone::set_time_zone,
         "untrackedNowMs" => control::untracked_now_ms,
         "untrackedDateMs" => control::untracked_date_ms,
         "recordClockRead" => control::record_clock_read,

@@ -16,7 +16,6 @@ pub fn install<'s>(scope: &mut v8::PinScope<'s, '_>, host: v8::Local<'s, v8::Obj
         "memoryUsage" => memory_usage,
         "fetchPages" => fetch_pages,
         "warn" => warn,
-        "noteRandomState" => note_random_state,
         "fileOfFunction" => file_of_function,
         "filesOnStack" => files_on_stack,
     });
@@ -120,27 +119,12 @@ fn warn(
     arguments: v8::FunctionCallbackArguments<'_>,
     _result: v8::ReturnValue<'_, v8::Value>,
 ) {
+    const WARNINGS_MAX: usize = 16;
     let text = arguments.get(0).to_rust_string_lossy(scope);
-    add_once(&mut State::current().warnings.borrow_mut(), text);
-}
-
-/// `noteRandomState(name)`: reports from now on that this package has its random state in the heap.
-fn note_random_state(
-    scope: &mut v8::PinScope<'_, '_>,
-    arguments: v8::FunctionCallbackArguments<'_>,
-    _result: v8::ReturnValue<'_, v8::Value>,
-) {
-    let name = arguments.get(0).to_rust_string_lossy(scope);
-    add_once(
-        &mut State::current().random_state_packages.borrow_mut(),
-        name,
-    );
-}
-
-fn add_once(texts: &mut Vec<String>, text: String) {
-    const TEXTS_MAX: usize = 16;
-    if texts.len() < TEXTS_MAX && !texts.contains(&text) {
-        texts.push(text);
+    let state = State::current();
+    let mut warnings = state.warnings.borrow_mut();
+    if warnings.len() < WARNINGS_MAX && !warnings.contains(&text) {
+        warnings.push(text);
     }
 }
 

@@ -5,6 +5,7 @@ const { customLoader } = require("internal:modules/extensions");
 const { pathOf, take } = require("internal:modules/files");
 const { around, nativeAddOn, tsconfigAround } = require("internal:modules/packages");
 const { add } = require("internal:modules/records");
+const { withFreshRandomState } = require("internal:packages/random_state");
 const { compileCommonJs, compileModule, stripTypes } = host;
 
 /** @typedef {import("./records").Record} Record */
@@ -114,7 +115,7 @@ module.exports = (address, isRequired) => {
   } else {
     if (path.endsWith(".wasm")) record.code = aroundWebAssembly(text);
     else if (/\.[jt]sx$/.test(path)) record.code = compileJsx(record, text);
-    else record.code = /\.[cm]?ts$/.test(path) ? stripTypes(path, text) : text;
+    else record.code = /\.[cm]?ts$/.test(path) ? stripTypes(path, text) : withFreshRandomState(path, text);
     readText(record);
   }
   add(record);

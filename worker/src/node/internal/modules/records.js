@@ -3,7 +3,6 @@
 
 const { isSame } = require("internal:modules/files");
 const packages = require("internal:modules/packages");
-const { noteRandomState } = require("internal:packages/random_state");
 const { changes, changesOfNames } = require("internal:workspace/nodes");
 const { dirname } = require("path");
 const { forgetModule, shared } = host;
@@ -177,7 +176,6 @@ exports.setAside = () => {
 exports.add = (record) => {
   if (records.size >= RECORDS_MAX) throw new RangeError(`Cannot load more than ${RECORDS_MAX} modules from files`);
   records.set(record.address, record);
-  noteRandomState(record);
 };
 
 /** Notes that a module needs another one. @param {Record} record */

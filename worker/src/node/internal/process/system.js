@@ -6,7 +6,7 @@ const { queueIo } = require("internal:event_loop");
 const { signals } = require("internal:os_constants");
 const { validateArray, validateObject, validateUint32 } = require("internal:validators");
 const { process } = internal;
-const { nowMs } = host;
+const { activeMs } = host;
 
 const STANDARD_ACCOUNTS = ["root", "nobody", "nogroup"];
 const ERRNO = { EPERM: -1, EINVAL: -22 };
@@ -102,12 +102,12 @@ const validateUsage = (previous) => {
 };
 
 /**
- * Reports elapsed time. The kernel's CPU clock restarts with every fork, and so with every run of a session.
+ * Reports the elapsed time of the runs. The kernel's CPU clock restarts with every fork, and so with every run of a session.
  * @param {{ user: number, system: number }} [previous]
  */
 const cpuUsage = (previous) => {
   if (previous !== undefined) validateUsage(previous);
-  return { user: Math.round(nowMs() * 1000) - (previous?.user ?? 0), system: 0 };
+  return { user: Math.round(activeMs() * 1000) - (previous?.user ?? 0), system: 0 };
 };
 
 const activeResources = () => require("ext:deno_node/internal/process/active_resources.ts");

@@ -30,6 +30,8 @@ const { structuredClone, queueMicrotask, reportError } = {
     requireArguments(arguments.length, 1, "structuredClone");
     const dictionary = requireDictionary(options, "structuredClone");
     const transfer = dictionary === null ? undefined : dictionary.transfer;
+    // V8 clones no proxy.
+    if (value === internal.environment.proxy) value = internal.environment.variables;
     if (transfer === undefined) return hostClone(value, undefined);
     const method = transfer === null ? undefined : transfer[SymbolIterator];
     if (typeof method !== "function") {

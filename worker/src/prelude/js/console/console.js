@@ -9,7 +9,7 @@ const {
 } = internal.primordials;
 const { TEXT_CHARS_MAX, callCharsMax, cutText, hasSeparateStreams, indentLines, isSurrogateHigh } = internal.text;
 const { LEFT, errorStackOf, format, inspect, tableText } = internal;
-const { nowMs, print, shared, timeOriginMs } = host;
+const { nowMs, print, shared } = host;
 
 const LEVEL = { __proto__: null, log: 0, debug: 1, info: 2, warn: 3, error: 4 };
 const GROUPS_SHOWN_MAX = 40;
@@ -62,9 +62,6 @@ const durationText = (ms) => {
   return `${hours}:${StringPrototypePadStart(`${minutes}`, 2, "0")}:${seconds} (h:mm:ss.mmm)`;
 };
 
-// Time since 1970, so that a label may be used from one run of a session to the next.
-const epochMs = () => timeOriginMs() + nowMs();
-
 const printTime = (label, args) => {
   const name = labelOf(label);
   const start = MapPrototypeGet(starts, name);
@@ -72,7 +69,7 @@ const printTime = (label, args) => {
     write(LEVEL.warn, `Timer '${name}' does not exist`);
     return;
   }
-  const passed = epochMs() - start;
+  const passed = nowMs() - start;
   let text = `${name}: ${durationText(passed > 0 ? passed : 0)}`;
   if (args !== undefined && args.length > 0) text += ` ${format(args)}`;
   write(LEVEL.log, text);
@@ -174,7 +171,7 @@ const methods = {
       write(LEVEL.warn, `Label '${name}' already exists for console.time()`);
       return;
     }
-    MapPrototypeSet(starts, name, epochMs());
+    MapPrototypeSet(starts, name, nowMs());
   },
   timeLog(label = "default", ...args) {
     printTime(label, args);

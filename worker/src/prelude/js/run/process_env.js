@@ -2,16 +2,43 @@
 // may get it; and what code puts there. All else of `process` comes from `node:process`, when it is first asked for.
 
 const {
-  NumberPrototypeToString, ObjectHasOwn, ReflectDefineProperty, ReflectDeleteProperty,
+  NumberPrototypeToString, ObjectHasOwn, ObjectSetPrototypeOf, RangeError, ReflectDefineProperty, ReflectDeleteProperty,
   ReflectGetOwnPropertyDescriptor, ReflectOwnKeys, Uint8Array, defineGlobal,
 } = internal.primordials;
-const { inspect, isProxy } = internal;
-const { cryptography, utf8Encode } = host;
+const { forgetFormatters, inspect, isProxy } = internal;
+const { cryptography, setTimeZone, utf8Encode } = host;
 
 // So many bytes of the hash stand in a placeholder.
 const HASH_BYTES = 8;
 
-const process = { env: {} };
+const selectTimeZone = (setting) => {
+  if (!setTimeZone(setting)) {
+    throw new RangeError(`process.env.TZ: ${inspect(setting)} is not a known time zone; use a name such as 'Europe/Berlin'`);
+  }
+  forgetFormatters();
+};
+
+// As in Node.js, values become strings, and a change of TZ takes effect at once. Assignments also reach the first trap.
+const first = {};
+const process = {
+  env: new Proxy(first, {
+    __proto__: null,
+    defineProperty(variables, name, descriptor) {
+      ObjectSetPrototypeOf(descriptor, null);
+      if (typeof name === "string" && "value" in descriptor) {
+        descriptor.value = `${descriptor.value}`;
+        if (name === "TZ") selectTimeZone(descriptor.value);
+      }
+      return ReflectDefineProperty(variables, name, descriptor);
+    },
+    deleteProperty(variables, name) {
+      const isDeleted = ReflectDeleteProperty(variables, name);
+      if (isDeleted && name === "TZ") selectTimeZone("");
+      return isDeleted;
+    },
+  }),
+};
+internal.environment = { proxy: process.env, variables: first };
 defineGlobal("process", process);
 internal.process = process;
 
@@ -29,7 +56,6 @@ const dataOf = (object, key) => {
   return descriptor !== undefined && ObjectHasOwn(descriptor, "value") ? descriptor.value : undefined;
 };
 
-const first = process.env;
 /** What code has for `process.env` by now; none of its code is run. */
 const environment = () => {
   const env = dataOf(process, "env");

@@ -1,7 +1,8 @@
 // Math.random: xoshiro128** (two words for each 53-bit number), seeded for each run. V8's own
 // generator is part of a process image, so that every fork of it would give the same numbers.
 
-const { define } = internal.primordials;
+const { define, uncurryThis } = internal.primordials;
+const { RUN } = internal;
 // Its first four words; Rust sets them.
 const { shared: state } = host;
 
@@ -43,3 +44,13 @@ const { random } = {
 };
 define(Math, "random", random);
 internal.random = random;
+
+// For the packages whose source `node/internal/packages/random_state.js` edits.
+const lastRuns = new WeakMap();
+const lastRunOf = uncurryThis(WeakMap.prototype.get);
+const setLastRun = uncurryThis(WeakMap.prototype.set);
+define(Reflect, Symbol.for("mcp-v8.isFirstInRun"), (holder) => {
+  if (lastRunOf(lastRuns, holder) === state[RUN]) return false;
+  setLastRun(lastRuns, holder, state[RUN]);
+  return true;
+});

@@ -23,6 +23,8 @@ const PROXY_TYPE = typeId("Proxy");
 
 /** @type {Map<string, Formatter>} */
 const cache = new Map();
+// A date formatter keeps the time zone in which it was created.
+internal.forgetFormatters = () => MapPrototypeClear(cache);
 
 /**
  * @param {new (locale: string | undefined, options: Options) => object} Class

@@ -342,6 +342,8 @@ async fn a_response_that_nothing_waits_for_allows_no_retry() {
              const pay = async () => {{ const text = await (await post()).text(); hasArrived = true; return text }};
              const payByEvents = () => new Promise((resolve) => require('http')
                .request('{url}', {{ method: 'POST' }}, (response) => {{ hasArrived = true; resolve(response.resume()) }}).end('5'));
+             const run = async (job, resolve) => {{ const result = job(); resolve(result); try {{ await result }} catch {{}} }};
+             const limit = (job) => new Promise((resolve) => Promise.resolve().then(run.bind(undefined, job, resolve)));
              {first};
              await post('/release');
              while (!hasArrived) await sleep(10);
@@ -356,6 +358,7 @@ async fn a_response_that_nothing_waits_for_allows_no_retry() {
         "const paying = pay(); paying.catch(() => {}); await Promise.any([paying, sleep(1)])",
         "await new Promise((done) => { setTimeout(done); pay().then((text) => done(text)) })",
         "await new Promise((done) => { setTimeout(done); (async () => done(await pay()))() })",
+        "await Promise.race([limit(pay), sleep(1)])",
     ];
     for (case, first) in timeouts.into_iter().enumerate() {
         let path = format!("/plain/slow/{case}");
@@ -366,6 +369,7 @@ async fn a_response_that_nothing_waits_for_allows_no_retry() {
     }
     let waits = [
         "pay(); await sleep(1)",
+        "limit(pay); await sleep(1)",
         "const paying = pay(); await Promise.race([paying, sleep(1)]); (async () => { await paying })()",
     ];
     for (case, first) in waits.into_iter().enumerate() {

@@ -4,7 +4,7 @@
 //! slow down all code and could be observed by it. Reading the heap costs nothing until a program waits.
 //!
 //! The offsets are those of the pinned V8 without pointer compression (`src/objects/{js-promise,promise,js-function,
-//! js-generator,contexts,shared-function-info}.h`). Nothing here allocates on V8's heap, so no object moves meanwhile.
+//! js-generator,fixed-array,contexts,shared-function-info}.h`). Nothing here allocates on V8's heap, so no object moves meanwhile.
 
 use core::ffi::{CStr, c_char, c_int};
 use std::collections::BTreeSet;
@@ -22,6 +22,9 @@ mod field {
     pub const FUNCTION_CONTEXT: usize = 5;
     pub const SHARED_BUILTIN_ID: usize = 2;
     pub const GENERATOR_FUNCTION: usize = 3;
+    /// The saved arguments and variables of a suspended function.
+    pub const GENERATOR_REGISTERS: usize = 9;
+    pub const ARRAY_FIRST_ELEMENT: usize = 2;
     /// The promise of an async function, or the first request of an async generator.
     pub const GENERATOR_OUTPUT: usize = 11;
     pub const REQUEST_NEXT: usize = 1;
@@ -191,6 +194,19 @@ impl Tagged {
         outer.filter(|outer| outer.data().is_context())
     }
 
+    /// The elements of a `FixedArray`. Empty for any other object.
+    fn elements(self) -> impl Iterator<Item = Self> {
+        // SAFETY: the cast follows the type check.
+        let read = || unsafe { &*(&raw const self).cast::<v8::FixedArray>() }.length();
+        let length = if self.data().is_fixed_array() {
+            read()
+        } else {
+            0
+        };
+        // SAFETY: the index is within the array.
+        (0..length).map(move |index| unsafe { self.field(field::ARRAY_FIRST_ELEMENT + index) })
+    }
+
     /// The variables of a context. Empty for any other object.
     fn variables(self) -> impl ExactSizeIterator<Item = Self> {
         // SAFETY: in a context, this field holds the number of slots.
@@ -294,7 +310,7 @@ impl Search {
                     interest = self.interest_of_captured(function);
                 }
                 match interest {
-                    Interest::Unknown => Interest::Waiting,
+                    Interest::Unknown => self.interest_of_registers(generator),
                     known => known,
                 }
             }
@@ -306,6 +322,24 @@ impl Search {
                 known => known,
             },
         }
+    }
+
+    /// An async function whose result nobody takes waits for the value itself, unless it holds a `resolve`. A limiter
+    /// such as p-limit has already called that with the job's promise, and awaits the job only to start the next.
+    fn interest_of_registers(&mut self, generator: Tagged) -> Interest {
+        // SAFETY: every generator has this field, which holds a `FixedArray`.
+        let registers = unsafe { generator.field(field::GENERATOR_REGISTERS) };
+        let mut greatest = None;
+        for register in registers.elements() {
+            if let Handler::Resolver(target) = self.classify(register) {
+                let interest = match target.is_pending_promise() {
+                    true => self.interest(target),
+                    false => Interest::Unknown,
+                };
+                greatest = greatest.max(Some(interest));
+            }
+        }
+        greatest.unwrap_or(Interest::Waiting)
     }
 
     fn interest_of_target(&mut self, promise: Tagged) -> Interest {

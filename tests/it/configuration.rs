@@ -128,6 +128,7 @@ async fn a_protection_that_cannot_apply_stops_the_startup() {
     let file = directory.path().join("config.toml");
     for (config, expected) in [
         (rule("paths = ['/refunds/*']"), "no wildcards"),
+        (rule("paths = ['/refunds/$id']"), "no wildcards"),
         (rule("paths = ['/orders/{id}/refund']"), "no wildcards"),
         (rule("paths = ['/orders/:id']"), "no wildcards"),
         (rule("paths = ['/refunds/...']"), "no wildcards"),

@@ -283,6 +283,8 @@ fn is_pattern(path: &str) -> bool {
             .iter()
             .any(|part| path.contains(part))
         || path.ends_with(['$', ' '])
+        // OData has literal segments such as `$batch`.
+        || path.split('/').any(|part| part.starts_with('$') && part.to_lowercase().ends_with("id"))
 }
 
 /// The first key that a table sets.

@@ -1,6 +1,6 @@
 // The shell: authentication, navigation and the choice of view.
 
-import { button, toasts } from "./components/actions.js";
+import { button, ignoreRepeatedPresses, toasts } from "./components/actions.js";
 import { emptyState, errorNotice, isAbort, pageHeader, refreshTimes } from "./components/basics.js";
 import { connectionBanner } from "./components/connection.js";
 import { icon } from "./components/icons.js";
@@ -164,6 +164,7 @@ function startShell(me, banner) {
 
 async function start() {
   acceptSignInLinks();
+  ignoreRepeatedPresses();
   const banner = connectionBanner();
   fill(document.body, banner.element, skeleton());
   // A file that is dropped beside a drop zone would otherwise replace the page.

@@ -52,12 +52,32 @@ function exclusive(element, onError) {
 }
 
 /**
+ * Makes a double click or a held Enter key press one button once. A guard on each button would not do: an action can
+ * end between the clicks, and the second one then hits whatever has taken the button's place.
+ */
+export function ignoreRepeatedPresses() {
+  /** @param {Event} event */
+  const ignore = (event) => {
+    event.preventDefault();
+    event.stopPropagation();
+  };
+  /** @type {(event: Event, selector: string) => boolean} */
+  const isIn = ({ target }, selector) => target instanceof Element && target.closest(selector) !== null;
+  const once = "button:not([data-repeats])";
+  addEventListener("click", (event) => event.detail > 1 && isIn(event, once) && ignore(event), { capture: true });
+  /** @param {KeyboardEvent} event */
+  const submits = (event) => event.key === "Enter" && (event.ctrlKey || event.metaKey || isIn(event, `${once}, input`));
+  addEventListener("keydown", (event) => event.repeat && submits(event) && ignore(event), { capture: true });
+}
+
+/**
  * @param {string} label
  * @param {() => unknown} action
- * @param {{ icon?: import("./icons.js").IconName, kind?: string, title?: string }} [options]
+ * @param {{ icon?: import("./icons.js").IconName, kind?: string, title?: string, repeats?: boolean }} [options] With
+ *   `repeats`, each click of a double click counts, as it should for turning pages.
  */
-export function button(label, action, { icon: iconName, kind = "", title } = {}) {
-  const attributes = { type: "button", class: `button ${kind}`, title: title ?? (kind.includes("icon-only") && label) };
+export function button(label, action, { icon: iconName, kind = "", title, repeats } = {}) {
+  const attributes = { type: "button", class: `button ${kind}`, title: title ?? (kind.includes("icon-only") && label), "data-repeats": repeats };
   const element = h("button", attributes, iconName && icon(iconName), h("span", "", label));
   const run = exclusive(element, reportError);
   element.addEventListener("click", () => run(action));

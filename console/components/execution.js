@@ -33,6 +33,21 @@ export function languagePicker(hasPython, draftKey) {
 }
 
 /**
+ * The option `keep_processes`, which is offered for Bash.
+ * @param {HTMLSelectElement} language
+ */
+export function keepProcessesOption(language) {
+  const input = h("input", { type: "checkbox" });
+  const element = h("label", { class: "check", title: "keep_processes: background processes continue after a run in a session" }, input, "Keep processes");
+  const update = () => {
+    element.hidden = language.value !== "bash";
+  };
+  language.addEventListener("change", update);
+  update();
+  return { element, value: () => (input.checked && !element.hidden) || undefined };
+}
+
+/**
  * Keeps unsent code for as long as the tab is open.
  * @param {string} key
  * @param {string} code

@@ -2,9 +2,9 @@
 
 import { address } from "../lib/address.js";
 import { coalesced, hasCode, request } from "../lib/api.js";
-import { parseCsv } from "../lib/csv.js";
+import { readTable, SEPARATORS } from "../lib/csv.js";
 import { fill, h } from "../lib/dom.js";
-import { fetchBlob, filePath, saveFile, toBase64 } from "../lib/files.js";
+import { fetchBlob, fetchText, filePath, saveFile, toBase64 } from "../lib/files.js";
 import { formatBytes, formatCount, plural } from "../lib/format.js";
 import { languageOf } from "../lib/highlight.js";
 import { button } from "./actions.js";
@@ -56,6 +56,27 @@ async function databasePreview(apiPath, options, choice) {
 }
 
 /**
+ * @param {string} name
+ * @param {string} text
+ * @param {boolean} isCut
+ */
+function csvPreview(name, text, isCut) {
+  /** @param {ReturnType<typeof readTable>} table */
+  const tableView = ({ preamble, titles, rows, isPartial }) => [
+    preamble.length > 0 && h("pre", "text", preamble.join("\n")),
+    dataTable(name, titles.slice(0, CSV_COLUMNS_MAX), rows),
+    (isPartial || titles.length > CSV_COLUMNS_MAX) && h("p", "help", "The preview shows only the beginning of this file."),
+  ];
+  const options = { rowsMax: CSV_ROWS_MAX, isCut };
+  const first = readTable(text, options);
+  const choices = new Map([[first.separator, first.separator], ...SEPARATORS, ["", "None"]]);
+  const picker = h("select", "", [...choices].map(([value, label]) => h("option", { value, selected: value === first.separator }, label)));
+  const content = h("div", "stack", tableView(first));
+  picker.addEventListener("change", () => fill(content, tableView(readTable(text, { ...options, separator: picker.value }))));
+  return [h("label", "inline-field", "Separator", picker), content];
+}
+
+/**
  * @param {string} apiPath
  * @param {Entry} entry
  * @param {RequestOptions} options
@@ -70,21 +91,17 @@ async function previewOf(apiPath, { name, bytes = 0 }, options, asDatabase) {
   }
   const isCut = bytes > TEXT_BYTES_MAX;
   const headers = isCut ? { Range: `bytes=0-${TEXT_BYTES_MAX - 1}` } : undefined;
-  const text = await (await fetchBlob(apiPath, { ...options, headers })).text();
+  const { text, guessedEncoding } = await fetchText(apiPath, { ...options, headers });
   if (text === "") return h("p", "muted", "This file is empty.");
   if (text.startsWith(SQLITE_HEADER)) return asDatabase();
   // A frame for the browser's viewer would give an untrusted document the console's origin.
   if (text.startsWith(PDF_HEADER)) return emptyState("file", "PDF document", "Download the file to read it.");
   if (text.includes("\0")) return h("p", "muted", "This binary file has no preview.");
-  if (extension === "csv" || extension === "tsv") {
-    const [titles = [], ...rows] = parseCsv(text, extension === "tsv" ? "\t" : ",", CSV_ROWS_MAX + 2);
-    const isPartial = isCut || rows.length > CSV_ROWS_MAX || titles.length > CSV_COLUMNS_MAX;
-    const grid = dataTable(name, titles.slice(0, CSV_COLUMNS_MAX), rows.slice(0, CSV_ROWS_MAX));
-    return [grid, isPartial && h("p", "help", "The preview shows only the beginning of this file.")];
-  }
+  const guess = guessedEncoding && h("p", "help", `The file is not UTF-8. It was read as ${guessedEncoding}, which is a guess.`);
+  if (extension === "csv" || extension === "tsv") return [guess, csvPreview(name, text, isCut)];
   const source = () => codeBlock(text, languageOf(name), 500);
   const content = ["md", "markdown"].includes(extension) ? [markdown(text, options.signal), disclosure("Source", source)] : source();
-  return [content, isCut && h("p", "help", `The preview shows the first ${formatBytes(TEXT_BYTES_MAX)}.`)];
+  return [guess, content, isCut && h("p", "help", `The preview shows the first ${formatBytes(TEXT_BYTES_MAX)}.`)];
 }
 
 /**

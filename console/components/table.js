@@ -62,8 +62,8 @@ export function pagedList({ label, path, query, cursor, read, columns, empty, si
   /** @type {string | undefined} */
   let nextCursor;
   let pageReader = new AbortController();
-  const previous = button("Previous", () => turn(() => cursors.pop()));
-  const next = button("Next", () => turn(() => nextCursor && cursors.push(nextCursor)));
+  const previous = button("Previous", () => turn(() => cursors.pop()), { repeats: true });
+  const next = button("Next", () => turn(() => nextCursor && cursors.push(nextCursor)), { repeats: true });
   const position = h("span", "muted");
   const pager = h("nav", { class: "pager", "aria-label": `Pages of ${label.toLowerCase()}`, hidden: true }, position, previous, next);
 

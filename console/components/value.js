@@ -107,6 +107,13 @@ function columnsOf(value) {
   return names.length > 0 && names.length <= COLUMNS_MAX ? names : undefined;
 }
 
+/** @param {Json} value */
+function cellView(value) {
+  if (value === null) return h("span", "muted", "null");
+  // A number is never shortened.
+  return typeof value === "string" || isRawNumber(value) ? primitiveText(value) : preview(value);
+}
+
 /**
  * @param {string} label
  * @param {string[]} titles
@@ -116,7 +123,7 @@ export function dataTable(label, titles, rows) {
   const columns = titles.map((title, index) => ({
     title,
     class: rows.every((row) => /^-?[\d.,]*$/.test(JSON.stringify(row[index] ?? "").replaceAll('"', ""))) ? "numeric" : "",
-    cell: (/** @type {Json[]} */ row) => (typeof row[index] === "string" ? row[index] : preview(row[index])),
+    cell: (/** @type {Json[]} */ row) => cellView(row[index]),
   }));
   const element = table(label, columns, rows);
   element.classList.add("data");

@@ -1,5 +1,7 @@
 // Parses the text that the sandbox's console prints. Unlike JSON, that text has the contents of a Map or a Set.
 
+import { orderedRecord } from "./json.js";
+
 const DEPTH_MAX = 32;
 /** Longer text is not parsed, which bounds the cost of backtracking. */
 const CHARS_MAX = 256 << 10;
@@ -98,7 +100,7 @@ export function restoreLostValues(json, printed) {
   if (!printed.entries) return json;
   const children = new Map(printed.entries);
   if (Array.isArray(json)) return json.map((item, index) => restoreLostValues(item, children.get(String(index))));
-  return Object.fromEntries(Object.entries(json).map(([key, item]) => [key, restoreLostValues(item, children.get(key))]));
+  return orderedRecord(Object.entries(json).map(([key, item]) => [key, restoreLostValues(item, children.get(key))]));
 }
 
 /**

@@ -34,6 +34,21 @@ export function fetchBlob(apiPath, options) {
 }
 
 /**
+ * Reads a file, or its start, in the encoding that the server has found.
+ * @param {string} apiPath
+ * @param {RequestOptions} options
+ * @returns {Promise<{ text: string, guessedEncoding?: string }>}
+ */
+export function fetchText(apiPath, options) {
+  return exchange(apiPath, options, async (response) => {
+    const [encoding, guessed] = (response.headers.get("X-MCP-Encoding") ?? "utf-8").split("; ");
+    // A range may end inside a character.
+    const text = new TextDecoder(encoding).decode(await response.arrayBuffer(), { stream: response.status === 206 });
+    return { text, guessedEncoding: guessed && encoding };
+  });
+}
+
+/**
  * @param {Blob} blob
  * @returns {Promise<string>}
  */

@@ -157,7 +157,7 @@ export async function agentView(view) {
   const changes = changesPane(agent, view);
   const chat = conversation(canWrite ? (turn) => openForkDialog(id, turn) : undefined);
   const requests = pendingRequests(view);
-  const earlier = button("Earlier events", loadEarlier, { kind: "small" });
+  const earlier = button("Earlier events", loadEarlier, { kind: "small", repeats: true });
   const placeholder = loading();
   const transcript = h("div", "stack roomy", earlier, chat.element, placeholder, state, requests.elements);
   const scroller = h("div", { class: "scroller", tabindex: 0, role: "group", "aria-label": "Conversation" }, transcript);

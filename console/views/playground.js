@@ -3,7 +3,7 @@
 import { button, copyText, fileDrop, reportError, toast, withdrawable } from "../components/actions.js";
 import { badge, errorNotice, metaItems, notice, pageHeader, showErrorIn } from "../components/basics.js";
 import { editor } from "../components/code.js";
-import { execute, languagePicker, runButtonFor, saveDraft } from "../components/execution.js";
+import { execute, keepProcessesOption, languagePicker, runButtonFor, saveDraft } from "../components/execution.js";
 import { liveLog, outcomeView } from "../components/outcome.js";
 import { address, updateAddress } from "../lib/address.js";
 import { apiUrl, hasCode, post, randomId, request, storedToken } from "../lib/api.js";
@@ -53,6 +53,7 @@ export function playgroundView({ root, query, signal, me }) {
   const canRun = me.role !== "viewer";
   const session = sessionPicker(query.get("session") ?? "", { query: { owner: owner ?? me.owner }, signal });
   const language = languagePicker(Boolean(me.python), DRAFT_KEY);
+  const keeps = keepProcessesOption(language);
   const code = editor({ onInput: (text) => saveDraft(DRAFT_KEY, text), language: () => language.value });
   language.addEventListener("change", code.refresh);
   code.input.value = sessionStorage.getItem(DRAFT_KEY) ?? "";
@@ -75,6 +76,7 @@ export function playgroundView({ root, query, signal, me }) {
       code: code.input.value,
       language: language.value === "auto" ? undefined : language.value,
       session: session.input.value || undefined,
+      keep_processes: keeps.value(),
       files: attachments.size ? Object.fromEntries([...attachments].map(([name, { base64 }]) => [name, { base64 }])) : undefined,
     };
   }
@@ -213,7 +215,7 @@ export function playgroundView({ root, query, signal, me }) {
     h(
       "div",
       "panes",
-      h("section", { class: "card pane", "aria-label": "Editor" }, h("div", "pane-bar", session.element, language), code.element, attachmentList, canRun && runActions),
+      h("section", { class: "card pane", "aria-label": "Editor" }, h("div", "pane-bar", session.element, keeps.element, language), code.element, attachmentList, canRun && runActions),
       h("section", { class: "card pane", "aria-label": "Result" }, h("div", "pane-bar", status, stopSlot, examplesButton), output),
     ),
   );

@@ -72,8 +72,8 @@ export function stepsPanel(task, { query, signal, me }) {
   const list = timelineList();
   const status = h("div", "stack", loading());
   const details = h("div", "card stack details");
-  const earlier = button("Earlier steps", () => turnTo(steps[0].step - 1), { kind: "small" });
-  const later = button("Later steps", () => turnTo((pageEnd ?? 0) + STEPS_PER_PAGE), { kind: "small" });
+  const earlier = button("Earlier steps", () => turnTo(steps[0].step - 1), { kind: "small", repeats: true });
+  const later = button("Later steps", () => turnTo((pageEnd ?? 0) + STEPS_PER_PAGE), { kind: "small", repeats: true });
   const stepNumber = h("input", { type: "number", required: true, min: 1, "aria-label": "Step number", placeholder: "Step number" });
   const finder = h("div", "inline-form", form(goToStep, stepNumber, submitButton("Go to step", "")));
   const panes = h("div", { class: "split", hidden: true }, h("div", "stack", finder, earlier, list, later), details);

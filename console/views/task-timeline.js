@@ -103,8 +103,8 @@ export function timelinePanel(initial, view) {
     },
     signal,
   });
-  const earlier = button("Earlier events", () => turn(() => page.next_cursor && cursors.push(page.next_cursor)), { kind: "small" });
-  const later = button("Later events", () => turn(() => cursors.pop()), { kind: "small" });
+  const earlier = button("Earlier events", () => turn(() => page.next_cursor && cursors.push(page.next_cursor)), { kind: "small", repeats: true });
+  const later = button("Later events", () => turn(() => cursors.pop()), { kind: "small", repeats: true });
   const pager = h("nav", { class: "pager", "aria-label": "Pages of the timeline", hidden: true }, earlier, later);
   const log = liveLog();
   const logSection = section("Output", log.element);

@@ -131,7 +131,7 @@ pub async fn check(State(guard): State<Guard>, request: Request, next: Next) -> 
         HeaderValue::from_static(
             "location, retry-after, preference-applied, idempotency-replayed, x-request-id, \
              mcp-session-id, mcp-protocol-version, www-authenticate, allow, etag, accept-ranges, \
-             content-range, content-disposition",
+             content-range, content-disposition, x-mcp-encoding",
         ),
     );
     response

@@ -135,8 +135,8 @@ export function cellList(session) {
   let shown = { first: 0, last: -1, head: session.latest.heap };
   /** @type {number | undefined} */
   let shownRun;
-  const earlier = button("Earlier runs", () => session.select(shown.first - 1), { kind: "small" });
-  const later = button("Later runs", () => session.select(shown.last + 1), { kind: "small" });
+  const earlier = button("Earlier runs", () => session.select(shown.first - 1), { kind: "small", repeats: true });
+  const later = button("Later runs", () => session.select(shown.last + 1), { kind: "small", repeats: true });
   earlier.hidden = later.hidden = true;
   const { element, follow } = followingScroller(h("div", "stack", earlier, message, list, later), signal);
 

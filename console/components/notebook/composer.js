@@ -6,7 +6,7 @@ import { fill, h } from "../../lib/dom.js";
 import { button, form, submitButton, withdrawable } from "../actions.js";
 import { badge, showErrorIn } from "../basics.js";
 import { editor } from "../code.js";
-import { execute, languagePicker, runButtonFor, saveDraft, sessionDraftKey } from "../execution.js";
+import { execute, keepProcessesOption, languagePicker, runButtonFor, saveDraft, sessionDraftKey } from "../execution.js";
 import { liveLog, outcomeView } from "../outcome.js";
 
 const RECENT_RUNS = 5;
@@ -61,6 +61,7 @@ export function composer(session, showLatest) {
   const sessionId = session.latest.session_id;
   const draftKey = sessionDraftKey(sessionId);
   const language = languagePicker(session.hasPython, draftKey);
+  const keeps = keepProcessesOption(language);
   const code = editor({ onInput: (text) => saveDraft(draftKey, text), language: () => language.value });
   const status = h("div", { class: "meta grow", role: "status" });
   const stopSlot = h("div", "actions");
@@ -81,7 +82,7 @@ export function composer(session, showLatest) {
     const sent = code.input.value;
     if (!sent.trim()) return;
     // With the id, the run fails if the session was deleted, instead of creating an empty one.
-    const body = { language: language.value, ...edited, code: sent, session: name, session_id: sessionId };
+    const body = { language: language.value, keep_processes: keeps.value(), ...edited, code: sent, session: name, session_id: sessionId };
     edited = undefined;
     const wasEmpty = !session.latest.heap;
     const log = liveLog();
@@ -122,5 +123,5 @@ export function composer(session, showLatest) {
   code.input.placeholder = "Code for the next run…";
   setCode(edited?.code ?? sessionStorage.getItem(draftKey) ?? "");
   if (edited) runButton.click();
-  return fill(element, code.element, output, h("div", "pane-bar footer", runButton, stopSlot, status, language));
+  return fill(element, code.element, output, h("div", "pane-bar footer", runButton, stopSlot, status, keeps.element, language));
 }

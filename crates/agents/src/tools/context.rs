@@ -226,7 +226,7 @@ pub(super) fn require_text(path: &str, contents: Vec<u8>) -> Result<Vec<u8>, Too
 /// A file as the model sees it.
 #[derive(Default)]
 pub(super) struct ShownText {
-    /// Without a byte order mark, and with line feeds for CRLF.
+    /// Without a byte order mark, and with line feeds as line endings.
     pub text: String,
     /// Names an encoding that was guessed.
     pub note: Option<String>,
@@ -234,8 +234,17 @@ pub(super) struct ShownText {
 
 /// A binary file has no text.
 pub(super) fn decode(contents: &[u8]) -> ShownText {
-    file_text::decode(contents).map_or_else(ShownText::default, |file| ShownText {
-        text: file.text.replace("\r\n", "\n"),
+    let Some(file) = file_text::decode(contents) else {
+        return ShownText::default();
+    };
+    // Excel on a Mac can end every line with a lone carriage return.
+    let ending = if file.text.contains('\n') {
+        "\r\n"
+    } else {
+        "\r"
+    };
+    ShownText {
+        text: file.text.replace(ending, "\n"),
         note: file.note(),
-    })
+    }
 }

@@ -61,7 +61,9 @@ impl LineRange {
     }
 
     fn select(self, file: &FileText<'_>) -> Contents {
-        let lines = file.text.split_inclusive('\n');
+        // Excel on a Mac can end every line with a lone carriage return.
+        let ending = if file.text.contains('\n') { '\n' } else { '\r' };
+        let lines = file.text.split_inclusive(ending);
         Contents::Text {
             lines_total: lines.clone().count(),
             text: lines.take(self.last).skip(self.first - 1).collect(),

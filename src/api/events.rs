@@ -14,7 +14,7 @@ use runs::run::{ClientEvent, Event};
 use service::Services;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
-use wire::{ClientCallBody, GapBody, LineBody, StartBody};
+use wire::{ClientCallBody, GapBody, LineBody, PartialBody, StartBody};
 
 use super::Problem;
 use super::executions::{OneProblems, execution_id};
@@ -30,8 +30,9 @@ pub const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// Stream an execution's events.
 ///
-/// Sends server-sent events. A `line` event is sent for each console call: first the buffered calls, then live ones.
-/// A `gap` event reports calls that were dropped before this client read them. The `end` event contains the finished
+/// Sends server-sent events. A `line` event is sent for each console call, completed line and state of a progress bar:
+/// first the buffered ones, then live ones. `partial` events send an unfinished line as it is written, and start it again
+/// in a resumed stream. A `gap` event reports lines that were dropped before this client read them. The `end` event contains the finished
 /// execution, and then the stream closes. A keep-alive comment is sent every 15 seconds. Send `Last-Event-ID` to
 /// resume after that event.
 #[utoipa::path(
@@ -45,7 +46,7 @@ pub const KEEP_ALIVE: Duration = Duration::from_secs(15);
     ),
     responses(
         (status = 200, description =
-            "An event stream. The data is a LineBody for `line`, a GapBody for `gap` and an ExecutionBody for `end`",
+            "An event stream. The data is a LineBody for `line`, a PartialBody for `partial`, a GapBody for `gap` and an ExecutionBody for `end`",
             content_type = "text/event-stream", body = String,
             example = "event: line\nid: 1\ndata: {\"seq\":1,\"level\":\"log\",\"text\":\"hello\"}\n\n"),
         OneProblems,
@@ -113,16 +114,28 @@ pub fn run_response(events: RunEvents, prefer: Prefer) -> Response {
 
 fn to_sse_event(event: Event, prefer: Prefer) -> SseEvent {
     let data = match event {
-        Event::Line { seq, level, text } => {
+        Event::Line {
+            seq,
+            level,
+            text,
+            rest,
+        } => {
             let line = LineBody {
                 seq,
                 level: level.into(),
                 text,
+                rest,
             };
             SseEvent::default()
                 .event("line")
                 .id(seq.to_string())
                 .json_data(line)
+        }
+        Event::Partial { level, text } => {
+            let level = level.into();
+            SseEvent::default()
+                .event("partial")
+                .json_data(PartialBody { level, text })
         }
         Event::Gap {
             seq,

@@ -68,7 +68,8 @@ const NOT_DURABLE: &str =
 /// in the memory of the node that accepted it, and is lost if that node stops.
 ///
 /// With `Accept: text/event-stream`, the response is a stream of server-sent events: `start` (StartBody), then `line`
-/// (LineBody), `gap` (GapBody) and `call` (ClientCallBody), and finally `end` (ExecutionBody) or `error` (Problem).
+/// (LineBody), `partial` (PartialBody), `gap` (GapBody) and `call` (ClientCallBody), and finally `end` (ExecutionBody)
+/// or `error` (Problem).
 /// Only a streamed run can declare `tools`. If its client disconnects, such a run continues and its calls fail.
 ///
 /// With `session`, state persists: variables, functions and everything else are available to the next run in the same

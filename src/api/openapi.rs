@@ -41,7 +41,7 @@ use super::problem::{CONTENT_TYPE, Problem};
         (name = "access", description = "Identities, owners and quotas"),
         (name = "operations", description = "Node health, metrics and metadata"),
     ),
-    components(schemas(agents::AgentDelta, agents::AgentOutput, Problem, wire::StartBody, LineBody, GapBody, ErrorCode))
+    components(schemas(agents::AgentDelta, agents::AgentOutput, Problem, wire::StartBody, LineBody, wire::PartialBody, GapBody, ErrorCode))
 )]
 struct Api;
 

@@ -18,7 +18,7 @@ use futures::StreamExt as _;
 use mcp_client::McpServers;
 use python::PythonSetup;
 use runs::packages::Packages;
-use runs::run::{Event, ExecutionRequest, Runs, ScriptOptions, level_prefix};
+use runs::run::{Event, ExecutionRequest, Runs, ScriptOptions};
 use runs::workspace::RunFileRequest;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -31,7 +31,7 @@ use super::excerpt::RunSource;
 use super::host_files::HostFiles;
 use super::project::Project;
 use super::report::Report;
-use super::run_stream::{ACCEPT_EVENTS, RunPrinter, print_gap, repeat_header};
+use super::run_stream::{ACCEPT_EVENTS, LiveOutput, RunPrinter, repeat_header};
 use super::source::{self, Source};
 use super::{Exit, http_client, python_status, terminal};
 
@@ -174,6 +174,7 @@ async fn local(
     let id = taken.id;
     let mut events = runs.events(&id)?;
     let mut interrupted = false;
+    let mut output = LiveOutput::default();
     let execution = loop {
         let event = tokio::select! {
             event = python_status::showing(is_python, current_step, events.next()) => event,
@@ -187,14 +188,15 @@ async fn local(
         match event {
             Some(Event::End(execution)) => break execution,
             Some(_) if args.json || args.script.separate_output => {}
-            Some(Event::Line { level, text, .. }) => {
-                writeln!(terminal::stdout(), "{}{text}", level_prefix(level))?;
-            }
+            Some(Event::Line {
+                level, text, rest, ..
+            }) => output.print_line(level, text, rest)?,
+            Some(Event::Partial { level, text }) => output.print(level, &text)?,
             Some(Event::Gap {
                 dropped,
                 dropped_bytes,
                 ..
-            }) => print_gap(dropped, dropped_bytes),
+            }) => output.print_gap(dropped, dropped_bytes),
             None => bail!("the event stream closed before the execution finished"),
         }
     };

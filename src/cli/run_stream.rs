@@ -1,6 +1,6 @@
 //! Prints the output of a run on a node as it arrives.
 
-use std::io::{self, Write as _};
+use std::io;
 
 use anyhow::bail;
 use axum::body::Body;
@@ -11,7 +11,7 @@ use common::caller::RepeatHeader;
 use runs::run::{ConsoleLevel, level_prefix};
 use serde::Deserialize;
 use tokio::sync::watch;
-use wire::{GapBody, LineBody, LineLevel, StartBody};
+use wire::{GapBody, LineBody, LineLevel, PartialBody, StartBody};
 
 use super::event_stream::EventStream;
 use super::http_client::{self, ConnectionLost, Refused, Reply};
@@ -72,19 +72,26 @@ impl RunPrinter {
         }
         let mut events = EventStream::new(response.into_body());
         let mut has_lines = false;
+        let mut output = LiveOutput::default();
         while let Some(event) = events.next_event().await? {
             match event.name.as_str() {
                 "start" => {
                     let start: StartBody = serde_json::from_str(&event.data)?;
                     self.execution_id.send_replace(start.execution_id);
                 }
-                "line" => {
+                "line" if self.prints_output => {
                     has_lines = true;
-                    self.print_line(&serde_json::from_str(&event.data)?)?;
+                    let line: LineBody = serde_json::from_str(&event.data)?;
+                    output.print_line(console_level(line.level), line.text, line.rest)?;
+                }
+                "partial" if self.prints_output => {
+                    has_lines = true;
+                    let partial: PartialBody = serde_json::from_str(&event.data)?;
+                    output.print(console_level(partial.level), &partial.text)?;
                 }
                 "gap" if self.prints_output => {
                     let gap: GapBody = serde_json::from_str(&event.data)?;
-                    print_gap(gap.dropped, gap.dropped_bytes);
+                    output.print_gap(gap.dropped, gap.dropped_bytes);
                 }
                 "end" => {
                     if !has_lines {
@@ -106,20 +113,6 @@ impl RunPrinter {
         bail!(ConnectionLost)
     }
 
-    fn print_line(&self, line: &LineBody) -> io::Result<()> {
-        if !self.prints_output {
-            return Ok(());
-        }
-        let prefix = level_prefix(match line.level {
-            LineLevel::Log => ConsoleLevel::Log,
-            LineLevel::Debug => ConsoleLevel::Debug,
-            LineLevel::Info => ConsoleLevel::Info,
-            LineLevel::Warn => ConsoleLevel::Warn,
-            LineLevel::Error => ConsoleLevel::Error,
-        });
-        writeln!(terminal::stdout(), "{prefix}{}", line.text)
-    }
-
     /// Prints the output of a response that had no `line` events, such as the stored response to a repeated request.
     fn print_stored_output(&self, json: &[u8]) -> anyhow::Result<()> {
         if self.prints_output {
@@ -129,7 +122,65 @@ impl RunPrinter {
     }
 }
 
-/// Reports console calls that were dropped before they could be printed.
-pub fn print_gap(lines: u64, bytes: u64) {
-    eprintln!("mcp-v8: dropped {lines} lines ({bytes} bytes) that arrived too fast to print");
+fn console_level(level: LineLevel) -> ConsoleLevel {
+    match level {
+        LineLevel::Log => ConsoleLevel::Log,
+        LineLevel::Debug => ConsoleLevel::Debug,
+        LineLevel::Info => ConsoleLevel::Info,
+        LineLevel::Warn => ConsoleLevel::Warn,
+        LineLevel::Error => ConsoleLevel::Error,
+    }
+}
+
+/// Writes a run's events to standard output, in the form of its `output`. Dropping it ends an unfinished line.
+#[derive(Default)]
+pub struct LiveOutput {
+    /// The level of the unfinished line.
+    line_level: Option<ConsoleLevel>,
+}
+
+impl LiveOutput {
+    /// Prints the text of a `partial` event.
+    pub fn print(&mut self, level: ConsoleLevel, text: &str) -> io::Result<()> {
+        if text.is_empty() {
+            return Ok(());
+        }
+        let is_continued = self.line_level == Some(level);
+        let prefix = if is_continued {
+            ""
+        } else {
+            level_prefix(level)
+        };
+        self.line_level = (!text.ends_with('\n')).then_some(level);
+        terminal::stdout().write_progress(&format!("{prefix}{text}"))
+    }
+
+    /// Prints what a `line` event adds.
+    pub fn print_line(
+        &mut self,
+        level: ConsoleLevel,
+        text: String,
+        rest: Option<String>,
+    ) -> io::Result<()> {
+        self.print(level, &rest.unwrap_or_else(|| text + "\n"))
+    }
+
+    /// Reports output that was dropped before it could be printed.
+    pub fn print_gap(&mut self, lines: u64, bytes: u64) {
+        self.end_line();
+        eprintln!("mcp-v8: dropped {lines} lines ({bytes} bytes) that arrived too fast to print");
+    }
+
+    fn end_line(&mut self) {
+        if let Some(level) = self.line_level {
+            // The next write reports a closed standard output.
+            let _ = self.print(level, "\n");
+        }
+    }
+}
+
+impl Drop for LiveOutput {
+    fn drop(&mut self) {
+        self.end_line();
+    }
 }

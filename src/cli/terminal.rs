@@ -50,6 +50,20 @@ impl<W: IsTerminal> Output<W> {
     }
 }
 
+impl<W: Write> Output<W> {
+    /// Writes and flushes a run's output. Its carriage returns also reach a terminal, so that a progress bar redraws
+    /// itself. They can overwrite only a line of that output.
+    pub fn write_progress(&mut self, text: &str) -> io::Result<()> {
+        for (index, part) in text.split('\r').enumerate() {
+            if index > 0 {
+                self.stream.write_all(b"\r")?;
+            }
+            self.write_all(part.as_bytes())?;
+        }
+        self.flush()
+    }
+}
+
 impl<W: Write> Write for Output<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.is_terminal {

@@ -1,5 +1,6 @@
 //! The gRPC service through which other nodes start and query executions on this node.
 
+use std::future::ready;
 use std::time::Duration;
 
 use cluster::proto::forward_request::Call;
@@ -16,7 +17,7 @@ use runs::client_calls::{CallOwner, Locator};
 use runs::client_tools::CallResult;
 use runs::executions::Executions;
 use runs::ports::{self, Ports};
-use runs::run::{ExecutionId, ForwardedRun, RequestWire, Runs};
+use runs::run::{ClientEvent, ExecutionId, ForwardedRun, RequestWire, Runs};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sessions::{SessionId, Sessions};
@@ -221,14 +222,22 @@ impl forward_server::Forward for ForwardService {
         self.runs
             .require_visible(&caller, &id)
             .map_err(error_status)?;
+        let adapt = self.runs.event_for_peers();
         let events = if as_client {
             let events = self
                 .runs
                 .client_events(&caller, &id)
                 .map_err(error_status)?;
+            let events = events.filter_map(move |event| {
+                ready(match event {
+                    ClientEvent::Output(event) => adapt(event).map(ClientEvent::Output),
+                    other => Some(other),
+                })
+            });
             events.map(|event| json(&event)).boxed()
         } else {
             let events = self.runs.events_after(&id, after).map_err(error_status)?;
+            let events = events.filter_map(move |event| ready(adapt(event)));
             events.map(|event| json(&event)).boxed()
         };
         let events = events.map(|event_json| Ok(FollowItem { event_json }));

@@ -7,13 +7,11 @@ use axum::http::request::Parts;
 use common::audit::{AuditUnavailable, Outcome, Protocol};
 use common::caller::Caller;
 use common::error_code::{CallerError, ErrorCode};
-use futures::StreamExt as _;
 use rmcp::RoleServer;
 use rmcp::model::{
     CallToolResponse, InputRequest, InputRequiredResult, InputResponses, ServerRequest,
 };
 use rmcp::service::RequestContext;
-use runs::run::Event;
 use serde_json::{Value, json};
 use service::Services;
 use tasks::approvals::{Approval, ApprovalKind, Decision, DecisionChannel};
@@ -336,7 +334,7 @@ impl WaitingRun<'_> {
         let Services {
             tasks, executions, ..
         } = self.services;
-        let mut events = loop {
+        let events = loop {
             if let Some(execution) = tasks.execution(self.caller, id).await.ok()?
                 && let Ok(events) = executions.events_after(self.caller, &execution, 0).await
             {
@@ -344,13 +342,7 @@ impl WaitingRun<'_> {
             }
             tokio::time::sleep(EXECUTION_POLL_PERIOD).await;
         };
-        loop {
-            match events.next().await? {
-                Event::Line { level, text, .. } => listener.line(level, &text).await,
-                Event::Gap { dropped, .. } => listener.gap(dropped).await,
-                Event::End(_) => return Some(()),
-            }
-        }
+        listener.forward(events).await.map(drop)
     }
 }
 

@@ -9,15 +9,17 @@ use std::time::Duration;
 
 use common::caller::Owner;
 use common::util::shorten::first_bytes;
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
 use rmcp::model::{
     LoggingLevel, LoggingMessageNotificationParam, ProgressNotificationParam, ProgressToken,
     ProtocolVersion,
 };
 use rmcp::service::RequestContext;
 use rmcp::{Peer, RoleServer};
-use runs::run::{ConsoleLevel, PythonProgress};
+use runs::run::{ConsoleLevel, Event, Execution, PythonProgress};
 use serde_json::json;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 /// Maximum log messages per call. Later lines are only available in the execution's output.
 const LOG_MESSAGES_MAX: usize = 1000;
@@ -39,6 +41,11 @@ pub(super) struct CallNotifier {
     began: Instant,
     /// When a console line was last sent as progress.
     last_progress: Instant,
+    /// The start of the output's last line, or of the last state of its progress bar.
+    latest: String,
+    /// Whether more text would continue `latest`.
+    is_latest_open: bool,
+    is_latest_sent: bool,
     messages: usize,
 }
 
@@ -62,6 +69,9 @@ impl CallNotifier {
             },
             began: now,
             last_progress: now,
+            latest: String::new(),
+            is_latest_open: false,
+            is_latest_sent: true,
             messages: 0,
         }
     }
@@ -71,19 +81,61 @@ impl CallNotifier {
         self.token.is_some() || self.level.is_some()
     }
 
-    /// Sends a console line as a log message and, if one is due, as a progress message.
-    pub async fn line(&mut self, level: ConsoleLevel, text: &str) {
-        self.log(logging_level(level), text).await;
-        if self.last_progress.elapsed() >= PROGRESS_INTERVAL {
-            let line = text.lines().next_back().unwrap_or_default();
-            self.progress(first_bytes(line, PROGRESS_BYTES_MAX)).await;
+    /// Sends an execution's lines as log messages, and its latest output as progress. Returns the finished execution,
+    /// or `None` if the stream ends before it.
+    pub async fn forward(
+        &mut self,
+        mut events: BoxStream<'static, Event>,
+    ) -> Option<Box<Execution>> {
+        loop {
+            let due = self.last_progress + PROGRESS_INTERVAL;
+            let event = tokio::select! {
+                biased;
+                () = sleep_until(due), if self.token.is_some() && !self.is_latest_sent => {
+                    self.is_latest_sent = true;
+                    let latest = self.latest.clone();
+                    self.progress(&latest).await;
+                    continue;
+                }
+                event = events.next() => event?,
+            };
+            match event {
+                Event::Line {
+                    level, text, rest, ..
+                } => {
+                    // The states of a progress bar must leave log messages for the lines after it.
+                    let is_redrawn = text.contains('\r')
+                        && rest.as_ref().is_some_and(|rest| !rest.ends_with('\n'));
+                    if !is_redrawn || self.messages < LOG_MESSAGES_MAX / 2 {
+                        self.log(logging_level(level), &text).await;
+                    }
+                    self.note_output(&rest.unwrap_or_else(|| text + "\n"));
+                }
+                Event::Partial { text, .. } => self.note_output(&text),
+                Event::Gap { dropped, .. } => {
+                    let text = format!("{dropped} console lines were skipped");
+                    self.log(LoggingLevel::Warning, &text).await;
+                }
+                Event::End(execution) => return Some(execution),
+            }
         }
     }
 
-    /// Reports lines that were dropped because the script printed faster than they were read.
-    pub async fn gap(&mut self, dropped: u64) {
-        let text = format!("{dropped} console lines were skipped");
-        self.log(LoggingLevel::Warning, &text).await;
+    fn note_output(&mut self, text: &str) {
+        const LINE_ENDS: [char; 2] = ['\n', '\r'];
+        let shown = text.trim_end_matches(LINE_ENDS);
+        let last = shown.rsplit(LINE_ENDS).next().unwrap_or_default();
+        if !last.is_empty() {
+            if !self.is_latest_open || last.len() < shown.len() {
+                self.latest.clear();
+            }
+            let added = first_bytes(last, PROGRESS_BYTES_MAX - self.latest.len());
+            self.latest.push_str(added);
+            self.is_latest_sent &= added.is_empty();
+        }
+        if !text.is_empty() {
+            self.is_latest_open = shown.len() == text.len();
+        }
     }
 
     /// Sends progress at intervals for as long as it is polled, if the client asked for progress. `python` has the

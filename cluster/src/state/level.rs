@@ -125,6 +125,8 @@ pub enum Feature {
     HeapAllowlists,
     /// Resets, takeovers and agents are ordered against a program's first step.
     WaitingTaskGuards,
+    /// An execution's event stream between nodes carries unfinished lines.
+    PartialOutput,
     /// Each person in Open WebUI is an owner, whose usage and erasure are part of those of the key's owner.
     ChatOwners,
     /// Input on a TCP connection wakes the program that waits with it, on the same node.
@@ -184,6 +186,7 @@ impl Feature {
             Self::RestoredTasks
             | Self::HeapAllowlists
             | Self::WaitingTaskGuards
+            | Self::PartialOutput
             | Self::ChatOwners
             | Self::ConnectionWakes => 14,
         }

@@ -26,8 +26,11 @@ pub trait RunHost: Sync {
         true
     }
 
-    /// Receives a line of console output.
+    /// Receives a console call, or a chunk of an output stream.
     fn print(&self, line: ConsoleLine);
+
+    /// Called when the code has written its last output, however the run ended.
+    fn end_output(&self) {}
 
     /// Whether the code has made a call outside its sandbox. Such a run is never retried automatically, because its
     /// side effects would happen twice.

@@ -30,6 +30,7 @@ mod host;
 pub mod kernel;
 pub mod memory_budget;
 pub mod namespaces;
+mod printer;
 mod process;
 mod reply_queue;
 mod run;

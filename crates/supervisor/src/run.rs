@@ -8,20 +8,16 @@ use futures::FutureExt as _;
 use futures::future::FusedFuture as _;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use worker_protocol::{
-    ConsoleLine, Fatal, FatalKind, Language, Limits, LineJoiner, Run, ToWorker, from_worker,
-    to_worker,
-};
+use worker_protocol::{Fatal, FatalKind, Language, Limits, Run, ToWorker, from_worker, to_worker};
 
 use super::call_router::CallRouter;
+use super::printer::Printer;
 use super::{OomCause, Outcome, RunAction, RunHost, RunLimits, RunRequest, timeout_report};
 use crate::process::child::{Child, ReadError};
 use crate::run_monitor::RunMonitor;
 
 /// Each semi-space of V8's young generation may use the run's memory limit divided by this.
 const YOUNG_SHARE: u64 = 32;
-/// See [`LineJoiner::new`]. This is the default of `--output-bytes-max`.
-const LINE_SPLIT_BYTES: usize = 16 << 20;
 
 /// How a run ended, as observed on its channel.
 #[expect(
@@ -47,24 +43,6 @@ pub struct Collection {
     pub has_begun: bool,
     /// Console lines already forwarded. If the run is retried without a collection, this many lines are skipped.
     pub lines_forwarded: usize,
-}
-
-/// Passes a run's output to its host as whole lines. Dropping it passes the unfinished ones, however the run ended.
-struct LinePrinter<'a> {
-    host: &'a dyn RunHost,
-    joiner: LineJoiner,
-}
-
-impl LinePrinter<'_> {
-    fn print(&mut self, line: ConsoleLine) {
-        self.joiner.push(line, &mut |line| self.host.print(line));
-    }
-}
-
-impl Drop for LinePrinter<'_> {
-    fn drop(&mut self) {
-        self.joiner.finish(&mut |line| self.host.print(line));
-    }
 }
 
 /// Builds the frame for a request. It allows a session's process to collect garbage after the run.
@@ -163,13 +141,9 @@ pub async fn drive(
         limits.memory_bytes_max,
     );
     let mut deadline = pin!(tokio::time::sleep(limits.timeout));
-    let mut printed = 0;
-    let mut printer = LinePrinter {
-        host,
-        joiner: LineJoiner::new(LINE_SPLIT_BYTES),
-    };
+    let mut printer = Printer::new(host, frame, &mut collection.lines_forwarded);
     let mut violation = pin!(monitor.violation(limits.memory_bytes_max, host));
-    loop {
+    let is_cancelled = loop {
         tokio::select! {
             biased;
             sent = &mut sending, if !sending.is_terminated() => match sent {
@@ -177,15 +151,7 @@ pub async fn drive(
                 Err(_) => return ChannelOutcome::Gone { unsent: true },
             },
             received = receiver.receive() => match received {
-                Ok(Some(from_worker::Frame::Console(lines))) => {
-                    for line in lines.lines {
-                        printed += 1;
-                        if printed > collection.lines_forwarded {
-                            collection.lines_forwarded = printed;
-                            printer.print(line);
-                        }
-                    }
-                }
+                Ok(Some(from_worker::Frame::Console(console))) => printer.print(console),
                 Ok(Some(from_worker::Frame::Collecting(_))) if !collection.has_begun => {
                     collection.has_begun = true;
                     deadline.as_mut().reset(Instant::now() + collection.timeout);
@@ -212,28 +178,34 @@ pub async fn drive(
                 }
             },
             () = router.answer() => {}
-            () = &mut deadline => break,
-            () = cancel.cancelled() => return ChannelOutcome::Outcome(Outcome::Cancelled),
+            () = &mut deadline => break false,
+            () = cancel.cancelled() => break true,
             outcome = &mut violation => return ChannelOutcome::Outcome(outcome),
         }
         // A child that sends continuously would starve the other branches of the biased select, so check them here.
         if deadline.is_elapsed() || Instant::now() >= deadline.deadline() {
-            break;
+            break false;
         }
         if cancel.is_cancelled() {
-            return ChannelOutcome::Outcome(Outcome::Cancelled);
+            break true;
         }
         if let Poll::Ready(outcome) = futures::poll!(&mut violation) {
             return ChannelOutcome::Outcome(outcome);
         }
-    }
+    };
     // The run is over, so abort its host calls before waiting for the report.
     drop(router);
-    let report = match collection.has_begun {
-        true => None,
-        false => timeout_report::request(pid, &mut receiver).await,
+    // Before its report, the worker sends the output that it still holds.
+    let report = if collection.has_begun || (is_cancelled && !printer.has_printed()) {
+        None
+    } else {
+        timeout_report::request(pid, &mut receiver, &mut printer).await
     };
-    ChannelOutcome::Outcome(Outcome::TimedOut(report))
+    ChannelOutcome::Outcome(if is_cancelled {
+        Outcome::Cancelled
+    } else {
+        Outcome::TimedOut(report)
+    })
 }
 
 fn fatal_outcome(fatal: Fatal) -> Outcome {
@@ -257,7 +229,7 @@ mod tests {
     use std::process::Command;
 
     use rustix::process::Pid;
-    use worker_protocol::{Collecting, Console, Done, FromWorker, encode};
+    use worker_protocol::{Collecting, Console, ConsoleLine, Done, FromWorker, encode};
 
     use super::*;
     use crate::NullHost;

@@ -5,14 +5,20 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use worker_protocol::{TimeoutReport, from_worker};
 
+use crate::printer::Printer;
 use crate::process::child::Receiver;
 use crate::process::proc_file;
 
 /// How long the worker has to reply. It needs under a millisecond, unless it is in native code or waits for a CPU.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Signals the process once and waits for its report. All other frames are discarded, because the run is over.
-pub async fn request(pid: Pid, receiver: &mut Receiver<'_>) -> Option<Box<TimeoutReport>> {
+/// Signals the process once and waits for its report. Output is still passed on. All other frames are
+/// discarded, because the run is over.
+pub async fn request(
+    pid: Pid,
+    receiver: &mut Receiver<'_>,
+    printer: &mut Printer<'_>,
+) -> Option<Box<TimeoutReport>> {
     let path = format!("/proc/{}/status", pid.as_raw_nonzero());
     // Older engines have no handler, and would appear to have crashed.
     if !handles_signal(&proc_file::read(&path).ok()?) {
@@ -25,9 +31,11 @@ pub async fn request(pid: Pid, receiver: &mut Receiver<'_>) -> Option<Box<Timeou
             match receiver.receive().await.ok()? {
                 Some(from_worker::Frame::Fatal(fatal)) => return fatal.timeout,
                 Some(from_worker::Frame::Done(_)) => return None,
-                // A worker that sends continuously must not keep the timeout from firing.
-                _ => tokio::task::yield_now().await,
+                Some(from_worker::Frame::Console(console)) => printer.print(console),
+                _ => {}
             }
+            // A worker that sends continuously must not keep the timeout from firing.
+            tokio::task::yield_now().await;
         }
     };
     tokio::time::timeout(REPLY_TIMEOUT, report).await.ok()?

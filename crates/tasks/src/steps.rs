@@ -354,7 +354,8 @@ impl Tasks {
         } else {
             after.len() as u64
         };
-        let (page, is_cut) = output_page(sessions, until, after, query, steps_max).await?;
+        let (page, is_cut) =
+            output_page(sessions, until, after, status.is_final(), query, steps_max).await?;
         Ok(Some(TaskLog {
             execution,
             status,

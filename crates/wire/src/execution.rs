@@ -48,7 +48,8 @@ with_shared_fields! {
         {
             /// Whether the `result_bytes` limit dropped `result` or truncated `result_text`.
             pub result_truncated: bool,
-            /// Console output, one line per call, prefixed with `[INFO] `, `[WARN] ` or `[ERROR] ` for those levels. Above the
+            /// What the code wrote, in order and with a final newline. `[INFO] `, `[WARN] ` or `[ERROR] ` precedes text of
+            /// those levels. Above the
             /// `output_bytes` limit, the middle is replaced by a line stating how much was omitted.
             pub output: String,
             /// The total size of the console output, in bytes.
@@ -133,7 +134,7 @@ pub struct ErrorBody {
     pub hint: Option<Cow<'static, str>>,
 }
 
-/// One console call.
+/// A console call, the lines that a write has completed, or one state of a progress bar.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
 #[schema(example = json!({"seq": 1, "level": "info", "text": "hello"}))]
 pub struct LineBody {
@@ -142,6 +143,20 @@ pub struct LineBody {
     /// The log level.
     pub level: LineLevel,
     /// The text, without prefix or trailing newline.
+    pub text: String,
+    /// What to append to the output so far, if that is not `text` and a newline: `partial` events have sent the start of
+    /// the text, or no newline follows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rest: Option<String>,
+}
+
+/// Output that is not a line yet. A client that only wants lines can ignore it.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
+#[schema(example = json!({"level": "log", "text": "Loading"}))]
+pub struct PartialBody {
+    /// The log level.
+    pub level: LineLevel,
+    /// What to append to the output so far.
     pub text: String,
 }
 

@@ -43,7 +43,7 @@ pub use code_tool::CodeToolRequestBody;
 pub use common::util::clock::rfc3339;
 pub use common::util::code_summary::summary;
 pub use diff::SessionDiffBody;
-pub use execution::{ErrorBody, ExecutionBody, GapBody, LineBody, LineLevel};
+pub use execution::{ErrorBody, ExecutionBody, GapBody, LineBody, LineLevel, PartialBody};
 pub use file::{DirectoryBody, FILE_KIND, FILE_MODE, MoveFileBody, RUN_WARNING};
 pub use hand_over::HandOverBody;
 pub use list::{CancelBody, ExecutionListBody};

@@ -10,7 +10,6 @@ mod codec;
 mod entry;
 mod frames;
 mod handoff;
-mod lines;
 
 pub use codec::{FRAME_BYTES_MAX, FrameError, decode, encode, frame_length};
 pub use entry::{STEP_BYTES, Step, StepKind};
@@ -18,7 +17,6 @@ pub use frames::*;
 pub use handoff::{
     HANDOFF_BYTES, Handoff, ORDER_TO_CONTINUE, ORDER_TO_FORK, PAGE_RUNS_MAX, PageRun, Role,
 };
-pub use lines::LineJoiner;
 
 /// The protocol version. A worker reports its version in [`ZygoteReady`], and a node rejects a worker whose version is
 /// newer than its own.

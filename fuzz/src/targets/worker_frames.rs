@@ -10,8 +10,8 @@ use supervisor::{Outcome, take_frame};
 use worker_protocol::from_worker::Frame;
 use worker_protocol::{
     CallSite, Console, ConsoleLevel, ConsoleLine, Done, Fatal, FromWorker, Global, LayerReport,
-    LineJoiner, Paused, ResultFile, RunAttachments, ScriptError, SleepEnd, SleepStart,
-    TimeoutReport, WaitTrace, ZygoteReady, encode,
+    Paused, ResultFile, RunAttachments, ScriptError, SleepEnd, SleepStart, TimeoutReport,
+    WaitTrace, ZygoteReady, encode,
 };
 
 use super::{Frames, PACK_CONTENTS, assert_confined, assert_storable, encode_frames, file_entry};
@@ -27,7 +27,6 @@ pub const TARGET: Target = Target {
 
 /// Small enough for short inputs to exceed.
 const RESULT_BYTES_MAX: usize = 256;
-const LINE_SPLIT_BYTES: usize = 16;
 
 async fn check(input: &[u8]) -> bool {
     let stream = match Frames::decode(input) {
@@ -67,7 +66,7 @@ async fn check(input: &[u8]) -> bool {
             _ => {}
         }
     }
-    check_lines(lines);
+    fuzzing::check_output(&lines);
     is_complete
 }
 
@@ -85,20 +84,6 @@ fn read(stream: &[u8], chunk_bytes: usize) -> (Vec<FromWorker>, bool) {
         }
     }
     (messages, received.is_empty())
-}
-
-/// Joining chunks into lines loses nothing but line breaks.
-fn check_lines(lines: Vec<ConsoleLine>) {
-    let text_bytes = |line: &ConsoleLine| line.text.split('\n').map(str::len).sum::<usize>();
-    let sent_bytes: usize = lines.iter().map(text_bytes).sum();
-    let mut printed_bytes = 0;
-    let mut print = |line: ConsoleLine| printed_bytes += text_bytes(&line);
-    let mut joiner = LineJoiner::new(LINE_SPLIT_BYTES);
-    for line in lines {
-        joiner.push(line, &mut print);
-    }
-    joiner.finish(&mut print);
-    assert_eq!(printed_bytes, sent_bytes);
 }
 
 async fn check_done(done: Done) {

@@ -38,7 +38,11 @@ impl Terminal {
 impl RunHost for Terminal {
     fn print(&self, line: ConsoleLine) {
         // If standard output is closed, the error is reported when the result is written.
-        drop(self.write("output", &line.text));
+        drop(match (line.is_chunk, self.is_json) {
+            (false, _) => self.write("output", &line.text),
+            (true, true) => self.write("written", &line.text),
+            (true, false) => terminal::stdout().write_progress(&line.text),
+        });
     }
 
     fn called_out(&self) -> bool {

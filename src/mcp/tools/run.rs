@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use common::caller::Caller;
 use common::config::RunConfig;
-use futures::StreamExt;
 use rmcp::model::CallToolResult;
 use runs::executions::Executions;
-use runs::run::{Allowlists, Event, Execution, ExecutionId, ExecutionRequest, Language};
+use runs::run::{Allowlists, Execution, ExecutionId, ExecutionRequest, Language};
 use runs::workspace::RunFileRequest;
 use serde_json::value::to_raw_value;
 use wire::{UniqueFiles, ValidationError, target, template};
@@ -81,19 +80,14 @@ async fn follow(
     mut id: ExecutionId,
     listener: &mut CallNotifier,
 ) -> Result<Execution, ToolError> {
-    let mut events = executions.events_after(caller, &id, 0).await?;
     loop {
-        match events.next().await {
-            Some(Event::Line { level, text, .. }) => listener.line(level, &text).await,
-            Some(Event::Gap { dropped, .. }) => listener.gap(dropped).await,
-            Some(Event::End(execution)) => {
-                let Some(winner) = execution.superseded_by else {
-                    return Ok(*execution);
-                };
-                id = winner;
-                events = executions.events_after(caller, &id, 0).await?;
-            }
-            None => return Ok(executions.get(caller, &id, Duration::ZERO).await?),
+        let events = executions.events_after(caller, &id, 0).await?;
+        let Some(execution) = listener.forward(events).await else {
+            return Ok(executions.get(caller, &id, Duration::ZERO).await?);
+        };
+        match execution.superseded_by {
+            Some(winner) => id = winner,
+            None => return Ok(*execution),
         }
     }
 }

@@ -74,10 +74,7 @@ impl Isolate<'_, '_, '_> {
             old_generation::begin();
         }
         fresh_pages::begin_run();
-        self.state
-            .console
-            .borrow_mut()
-            .begin_run(run.accepts_output_chunks);
+        self.state.console.borrow_mut().begin_run();
         let hides_input = self.prelude.start_run(self.scope, run);
         self.prelude.set_secret_names(self.scope, &run.secret_names);
         self.prelude.set_features(self.scope, &run.features_json);
@@ -107,7 +104,7 @@ impl Isolate<'_, '_, '_> {
         done.python_glue_revision = self.state.python_glue_revision.get();
         let has_read = nondeterminism::take() || self.prelude.random_state() != random_state;
         done.read_clock_or_random = Some(has_read);
-        self.state.console.borrow_mut().end_run();
+        self.state.console.borrow_mut().flush();
         if run.program.is_some() {
             done.wait_trace = crate::wait_trace::take();
         }

@@ -250,6 +250,8 @@ pub(super) fn base_environment(config: &CommandsConfig) -> BTreeMap<String, Stri
         ("USER", "user"),
         ("LANG", "C.UTF-8"),
         ("TERM", "dumb"),
+        // Python would otherwise hold back what it prints to a pipe or a log, and lose it when it is killed.
+        ("PYTHONUNBUFFERED", "1"),
         // A git that is installed outside `/usr/bin` would look elsewhere.
         ("GIT_CONFIG_SYSTEM", "/etc/gitconfig"),
         // The leak check needs `ptrace`, so every program built with AddressSanitizer would fail when it exits.

@@ -46,6 +46,14 @@ impl ClientFollower {
 }
 
 impl Runs {
+    /// Returns the function that adapts an event for the other nodes. An older one ends a stream at [`Event::Partial`].
+    pub fn event_for_peers(&self) -> fn(Event) -> Option<Event> {
+        match self.inner.require_feature(Feature::PartialOutput) {
+            Ok(()) => Some,
+            Err(_) => Event::without_partials,
+        }
+    }
+
     /// Streams an execution's output and, if the caller started it, its client calls.
     ///
     /// # Errors

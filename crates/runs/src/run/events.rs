@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::{Stream, stream};
 
 use super::Event;
-use super::output::{Cursor, Entries};
+use super::output::Cursor;
 use super::record::ExecutionRecord;
 
 struct Follower {
@@ -38,24 +38,9 @@ pub(super) fn follow(
             if follower.over {
                 return None;
             }
-            match follower.record.next_entries(&mut follower.cursor).await {
-                Some(Entries::Some(entries)) => follower.batch.extend(
-                    entries
-                        .into_iter()
-                        .map(|(seq, level, text)| Event::Line { seq, level, text }),
-                ),
-                Some(Entries::Gap {
-                    last,
-                    entries,
-                    bytes,
-                }) => {
-                    follower.batch.push_back(Event::Gap {
-                        seq: last,
-                        dropped: entries,
-                        dropped_bytes: bytes,
-                    });
-                }
-                Some(Entries::None) | None => {
+            match follower.record.next_events(&mut follower.cursor).await {
+                Some(events) => follower.batch.extend(events),
+                None => {
                     follower.over = true;
                     let end = Event::End(Box::new(follower.record.view()));
                     follower.batch.push_back(end);

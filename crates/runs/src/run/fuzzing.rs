@@ -5,10 +5,11 @@ use std::sync::Arc;
 use common::config::RunConfig;
 use egress::StoredJournal;
 use supervisor::{BlockingResult, CallHandler, Outcome, WorkerSender};
-use worker_protocol::BlockingCall;
+use worker_protocol::{BlockingCall, ConsoleLine};
 
 use super::commands::RunCommands;
 use super::limits::Limits;
+use super::output::{Cursor, Output, OutputQuery};
 pub use super::program::fuzzing::signal_request;
 use super::program::fuzzing::timeline;
 use super::{StoredReply, outcome};
@@ -24,6 +25,29 @@ pub fn reply(outcome: Outcome, result_bytes_max: u64, is_script: bool) -> Stored
     StoredReply {
         timeline,
         ..outcome::reply(outcome, &limits, &config)
+    }
+}
+
+/// Collects a worker's output under a small limit, and reads it in every way after each write.
+pub fn check_output(lines: &[ConsoleLine]) {
+    const LIMIT: u64 = 16;
+    let mut output = Output::new(4 * LIMIT);
+    let mut cursor = Cursor::default();
+    for (offset, line) in (0..).zip(lines) {
+        output.push(line);
+        while !output.next(&mut cursor).is_empty() {}
+        if output.has_partial(&cursor) {
+            output.next_partial(&mut cursor);
+        }
+        output.page(OutputQuery::Lines {
+            offset,
+            limit: LIMIT,
+        });
+        output.page(OutputQuery::Bytes {
+            offset,
+            limit: LIMIT,
+        });
+        output.render();
     }
 }
 

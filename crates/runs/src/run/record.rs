@@ -19,17 +19,19 @@ use worker_protocol::{BlockingCall, ConsoleLevel, ConsoleLine, Topic};
 
 use super::context::{CallMode, RunContext};
 use super::key::Key;
-use super::output::{Cursor, Entries, Output};
+use super::output::{Cursor, Output};
 use super::restarts::Restarts;
 use super::slot_holder::SlotHolder;
 use super::streams::SeparateStreams;
 use super::{
-    Error, Execution, ExecutionId, OutputPage, OutputQuery, RequestSummary, Status, StoredReply,
-    outcome,
+    Error, Event, Execution, ExecutionId, OutputPage, OutputQuery, RequestSummary, Status,
+    StoredReply, outcome,
 };
 
 /// A queue wait of at least this long adds a warning to the reply.
 const QUEUE_WAIT_WARNING_MS: u64 = 1000;
+/// How long a follower waits for the end of a line before it takes a part. This bounds the rate of such events.
+const PARTIAL_DELAY: Duration = Duration::from_millis(20);
 
 /// One execution on this node, from acceptance until it is evicted from the registry.
 pub(super) struct ExecutionRecord {
@@ -77,6 +79,8 @@ struct State {
     output: Output,
     /// Replaces `output` when the execution finishes.
     final_output: Option<Box<Output>>,
+    /// What `final_output` has replaced. Followers keep reading it, because their positions refer to it.
+    own_output: Option<Box<Output>>,
     /// The console output as separate streams, until they move into the reply.
     streams: Option<Box<SeparateStreams>>,
     not_run: Option<Error>,
@@ -151,6 +155,11 @@ impl RunHost for ExecutionRecord {
             }
         }
         self.printed.notify_waiters();
+    }
+
+    fn end_output(&self) {
+        // Followers are woken when the execution finishes.
+        self.state().output.end_line();
     }
 
     fn called_out(&self) -> bool {
@@ -289,6 +298,7 @@ impl ExecutionRecord {
                 },
                 output,
                 final_output: None,
+                own_output: None,
                 streams,
                 not_run: None,
                 restarts: Restarts::default(),
@@ -390,23 +400,22 @@ impl ExecutionRecord {
                 return None;
             }
             if let Some(output) = state.final_output.take() {
-                state.output = *output;
+                let mut own = std::mem::replace(&mut state.output, *output);
+                own.shrink();
+                state.own_output = Some(Box::new(own));
             }
             if end.is_replayed {
-                // Replace the output with that of the original run. It is pushed as a single entry, which adds the
-                // trailing newline again.
+                // Replace the output with that of the original run.
                 let text = std::mem::take(&mut end.reply.output);
                 state.output = Output::new(u64::MAX);
-                if !text.is_empty() {
-                    state.output.push(&ConsoleLine {
-                        level: ConsoleLevel::Log.into(),
-                        text: text.strip_suffix('\n').unwrap_or(&text).to_owned(),
-                        is_chunk: false,
-                    });
-                }
+                state.output.write(ConsoleLevel::Log, &text);
             }
             state.output.shrink();
-            let output_bytes = state.output.retained_bytes() as u64;
+            let own_bytes = state
+                .own_output
+                .as_ref()
+                .map_or(0, |own| own.retained_bytes());
+            let output_bytes = (state.output.retained_bytes() + own_bytes) as u64;
             if let Some(Error::Superseded { by }) = end.not_run {
                 state.execution.superseded_by = Some(by);
             }
@@ -465,26 +474,51 @@ impl ExecutionRecord {
         true
     }
 
-    /// Returns the output entries after the cursor, waiting for more if needed. Returns `None` after the last entry.
-    pub async fn next_entries(&self, cursor: &mut Cursor) -> Option<Entries> {
+    /// Returns the events of the output after the cursor, waiting for more if needed. Returns `None` after the last.
+    pub async fn next_events(&self, cursor: &mut Cursor) -> Option<Vec<Event>> {
+        let mut partial_due = None;
         loop {
             let notified = self.printed.notified();
             tokio::pin!(notified);
             notified.as_mut().enable();
             {
                 let state = self.read_output();
-                match state.output.next(cursor) {
-                    Entries::None if state.execution.reply.status.is_final() => return None,
-                    Entries::None => {}
-                    entries => return Some(entries),
+                let output = state.followed_output();
+                let events = output.next(cursor);
+                if !events.is_empty() {
+                    return Some(events);
+                }
+                if state.execution.reply.status.is_final() {
+                    return None;
+                }
+                if output.has_partial(cursor) {
+                    let now = Instant::now();
+                    if now >= *partial_due.get_or_insert(now + PARTIAL_DELAY) {
+                        return Some(vec![output.next_partial(cursor)]);
+                    }
+                } else {
+                    partial_due = None;
                 }
             }
-            notified.await;
+            match partial_due {
+                Some(due) => timeout_at(due, notified).await.unwrap_or_default(),
+                None => notified.await,
+            }
         }
     }
 
+    /// The level of the output's unfinished line.
+    pub fn line_level(&self) -> Option<ConsoleLevel> {
+        self.state().output.line_level()
+    }
+
+    /// Continues the line that a resumed program began in an earlier execution.
+    pub fn continue_line(&self, level: Option<ConsoleLevel>) {
+        self.state().output.continue_line(level);
+    }
+
     pub fn cursor_after(&self, seq: u64) -> Cursor {
-        self.read_output().output.cursor_after(seq)
+        self.read_output().followed_output().cursor_after(seq)
     }
 
     pub fn page(&self, query: OutputQuery) -> (OutputPage, Status) {
@@ -559,6 +593,10 @@ impl ExecutionRecord {
 }
 
 impl State {
+    fn followed_output(&self) -> &Output {
+        self.own_output.as_deref().unwrap_or(&self.output)
+    }
+
     fn snapshot(&self) -> Execution {
         let mut execution = self.execution.clone();
         if !execution.is_replayed {

@@ -24,11 +24,8 @@ impl Restarts {
         self.count += 1;
         self.waited += waited;
         if self.is_output_read {
-            output.push(&ConsoleLine {
-                level: ConsoleLevel::Warn.into(),
-                text: NOTICE.to_owned(),
-                is_chunk: false,
-            });
+            output.end_line();
+            output.push(&ConsoleLine::new(ConsoleLevel::Warn, NOTICE.to_owned()));
         } else {
             output.clear();
         }

@@ -243,7 +243,7 @@ pub struct ExecutionList {
 /// An item in the event stream of an execution.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Event {
-    /// The output of one console call.
+    /// A console call, the lines that a write has completed, or one state of a progress bar.
     Line {
         /// The 1-based sequence number.
         seq: u64,
@@ -251,6 +251,17 @@ pub enum Event {
         #[serde(with = "level_number")]
         level: ConsoleLevel,
         /// The text, without the level prefix or trailing newline.
+        text: String,
+        /// What follows the text of earlier events, unless that is `text` and a newline.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        rest: Option<String>,
+    },
+    /// Text that has been written, and is not a line yet.
+    Partial {
+        /// The console level.
+        #[serde(with = "level_number")]
+        level: ConsoleLevel,
+        /// What follows the text of earlier events.
         text: String,
     },
     /// Console lines that were dropped before this subscriber read them.
@@ -264,6 +275,18 @@ pub enum Event {
     },
     /// The execution has finished. This is always the last event.
     End(Box<Execution>),
+}
+
+impl Event {
+    /// The event in a stream of whole lines.
+    pub(super) fn without_partials(mut self) -> Option<Self> {
+        match &mut self {
+            Self::Partial { .. } => return None,
+            Self::Line { rest, .. } => *rest = None,
+            Self::Gap { .. } | Self::End(_) => {}
+        }
+        Some(self)
+    }
 }
 
 /// A snapshot of this node's execution statistics.

@@ -18,7 +18,7 @@ pub struct ConsoleLine {
     #[prost(string, tag = "2")]
     pub text: String,
     /// The text is a chunk of standard output or, at the error level, of standard error. It contains its own line
-    /// breaks, and may end inside a line. Sent only with [`super::Run::accepts_output_chunks`].
+    /// breaks, and may end inside a line.
     #[prost(bool, tag = "3")]
     pub is_chunk: bool,
 }

@@ -76,7 +76,7 @@ pub struct Run {
     /// Compile all functions of the modules that the run loads, instead of each one at its first call.
     #[prost(bool, tag = "15")]
     pub compile_eagerly: bool,
-    /// The node joins output chunks into lines, so an unfinished line survives when it kills the worker.
+    /// Always set. Without it, an older worker holds back unfinished lines, and sends no [`super::ConsoleLine::is_chunk`].
     #[prost(bool, tag = "16")]
     pub accepts_output_chunks: bool,
     /// The wall-clock time at the start of the run, in Unix milliseconds. Set only if the system clock is wrong.

@@ -40,7 +40,7 @@ async fn the_environment_has_nothing_of_the_node() {
         names,
         "BUNDLE_RETRY BUN_INSTALL_BIN BUN_INSTALL_CACHE_DIR BUN_INSTALL_GLOBAL_STORE CARGO_NET_RETRY \
          CONDA_REMOTE_MAX_RETRIES GIT_CONFIG_SYSTEM HOME LANG LSAN_OPTIONS PATH PIP_DISABLE_PIP_VERSION_CHECK \
-         PIP_RETRIES PNPM_HOME PWD SHLVL TERM USER UV_HTTP_RETRIES XDG_CACHE_HOME XDG_STATE_HOME \
+         PIP_RETRIES PNPM_HOME PWD PYTHONUNBUFFERED SHLVL TERM USER UV_HTTP_RETRIES XDG_CACHE_HOME XDG_STATE_HOME \
          YARN_ENABLE_GLOBAL_CACHE YARN_GLOBAL_FOLDER YARN_HTTP_RETRY npm_config_audit npm_config_cache \
          npm_config_fetch_retries npm_config_update_notifier pnpm_config_enable_global_virtual_store \
          pnpm_config_fetch_retries pnpm_config_global_bin_dir pnpm_config_global_dir pnpm_config_store_dir \

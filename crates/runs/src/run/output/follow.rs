@@ -1,8 +1,7 @@
 //! Reads console output entry by entry, for live followers.
 
-use worker_protocol::ConsoleLevel;
-
 use super::{Output, Segment, into_text, prefix};
+use crate::run::Event;
 
 /// A follower's position in the output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -11,24 +10,8 @@ pub(in crate::run) struct Cursor {
     entry: u64,
     /// Number of bytes before this position.
     byte: u64,
-}
-
-/// The next batch for a follower.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::run) enum Entries {
-    /// The next entries, each with its 1-based number in the whole output.
-    Some(Vec<(u64, ConsoleLevel, String)>),
-    /// Entries were dropped before the follower reached them.
-    Gap {
-        /// The number of the last entry before the next available one.
-        last: u64,
-        /// Number of dropped console calls.
-        entries: u64,
-        /// Upper bound on the number of dropped bytes.
-        bytes: u64,
-    },
-    /// No new entries yet.
-    None,
+    /// The position up to which the follower has got text in [`Event::Partial`].
+    partial_byte: u64,
 }
 
 /// A batch ends with the entry that brings it to this size.
@@ -56,62 +39,84 @@ impl Output {
         Cursor {
             entry: number,
             byte,
+            partial_byte: 0,
         }
     }
 
-    /// Returns the entries after the cursor and advances it.
-    pub fn next(&self, cursor: &mut Cursor) -> Entries {
+    /// Returns the events of the entries after the cursor, and advances it.
+    pub fn next(&self, cursor: &mut Cursor) -> Vec<Event> {
         let segment = if cursor.entry < self.head.end_entry() {
             &self.head
         } else {
             &self.tail
         };
-        if cursor.byte < segment.first_byte {
-            let gap = Entries::Gap {
-                last: segment.first_entry,
-                entries: segment.first_entry - cursor.entry,
-                bytes: segment.first_byte - cursor.byte,
+        if cursor.byte < segment.first_byte || cursor.entry < segment.first_entry {
+            let gap = Event::Gap {
+                seq: segment.first_entry,
+                dropped: segment.first_entry - cursor.entry,
+                dropped_bytes: segment.first_byte - cursor.byte,
             };
-            *cursor = Cursor {
-                entry: segment.first_entry,
-                byte: segment.first_byte,
-            };
-            return gap;
+            (cursor.entry, cursor.byte) = (segment.first_entry, segment.first_byte);
+            return vec![gap];
         }
         let mut batch = Vec::new();
-        let mut bytes = 0;
+        let start = cursor.byte;
         while cursor.entry < segment.end_entry()
             && batch.len() < BATCH_ENTRIES
-            && bytes < BATCH_BYTES
+            && cursor.byte - start < BATCH_BYTES as u64
         {
-            let (level, text) = entry_text(segment, cursor);
-            bytes += text.len();
-            batch.push((cursor.entry, level, text));
+            batch.push(entry_event(segment, cursor));
         }
-        if batch.is_empty() {
-            Entries::None
-        } else {
-            Entries::Some(batch)
-        }
+        batch
+    }
+
+    /// Whether the open entry has text that the follower has not got.
+    pub fn has_partial(&self, cursor: &Cursor) -> bool {
+        self.partial_start(cursor) < self.open.text.len()
+    }
+
+    /// Returns that text to a follower that has read all entries, and advances the cursor.
+    pub fn next_partial(&self, cursor: &mut Cursor) -> Event {
+        let text = self.open.text[self.partial_start(cursor)..].to_owned();
+        cursor.partial_byte = self.bytes_total();
+        let level = self.open.level;
+        Event::Partial { level, text }
+    }
+
+    fn partial_start(&self, cursor: &Cursor) -> usize {
+        let sent_bytes = cursor.partial_byte.saturating_sub(self.closed_bytes) as usize;
+        let prefix_bytes = prefix(self.open.level).len() * usize::from(self.open.has_prefix);
+        sent_bytes.max(prefix_bytes)
     }
 }
 
-/// Returns the entry at the cursor, without its level prefix and final line break, and advances the cursor.
-fn entry_text(segment: &Segment, cursor: &mut Cursor) -> (ConsoleLevel, String) {
+/// Returns the event of the entry at the cursor, and advances the cursor.
+fn entry_event(segment: &Segment, cursor: &mut Cursor) -> Event {
     let entry = segment.entry(cursor.entry);
     let level = entry.level();
     let end = cursor.byte + entry.bytes() as u64;
-    let from = if entry.start_is_cut() {
+    let start = if entry.start_is_cut() {
         cursor.byte
     } else {
         (cursor.byte + prefix(level).len() as u64).min(end)
     };
-    let to = if entry.end_is_cut() { end } else { end - 1 };
-    let mut text = Vec::with_capacity((to.max(from) - from) as usize);
-    segment.copy(from, to.max(from), &mut text);
-    *cursor = Cursor {
-        entry: cursor.entry + 1,
-        byte: end,
-    };
-    (level, into_text(text))
+    let mut bytes = Vec::with_capacity((end - start) as usize);
+    segment.copy(start, end, &mut bytes);
+    let mut text = into_text(bytes);
+    (cursor.entry, cursor.byte) = (cursor.entry + 1, end);
+    if entry.start_is_cut() && text == "\n" {
+        // The previous event had the whole line, so this is not another one.
+        return Event::Partial { level, text };
+    }
+    let sent_bytes = (cursor.partial_byte.clamp(start, end) - start) as usize;
+    let rest = (sent_bytes > 0 || entry.end_is_cut()).then(|| text[sent_bytes..].to_owned());
+    if !entry.end_is_cut() {
+        text.pop();
+    }
+    Event::Line {
+        seq: cursor.entry,
+        level,
+        text,
+        rest,
+    }
 }

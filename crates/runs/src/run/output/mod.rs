@@ -1,18 +1,22 @@
 //! The retained console output of one execution: its beginning (head), and its end (tail) in a ring buffer.
 //!
-//! Positions (bytes, lines, and entries, which are console calls) count everything printed, retained or not, and never
-//! change. A reader that pages or follows while the script prints therefore never moves backward, and can tell what it
-//! missed.
+//! The output is a sequence of entries, followed by the unfinished line. An entry is a console call, the lines that a
+//! write completes, or one state of a progress bar.
+//!
+//! Positions (bytes, lines and entries) count everything printed, retained or not, and never change. A reader that
+//! pages or follows while the script prints therefore never moves backward, and can tell what it missed.
 
 mod follow;
 mod page;
 mod segment;
+mod write;
 
-pub(super) use follow::{Cursor, Entries};
+pub(super) use follow::Cursor;
 use memchr::memchr_iter;
 pub use page::{OutputPage, OutputQuery};
 use segment::{Entry, Segment};
-use worker_protocol::{ConsoleLevel, ConsoleLine};
+use worker_protocol::ConsoleLevel;
+use write::OpenEntry;
 
 /// Each entry counts as at least this many bytes, which bounds the bookkeeping for empty lines.
 const ENTRY_BYTES_MIN: usize = 4;
@@ -24,7 +28,11 @@ pub(super) struct Output {
     head: Segment,
     head_is_open: bool,
     tail: Segment,
-    bytes_total: u64,
+    open: OpenEntry,
+    /// The level of the last write, if that did not end its line.
+    line_level: Option<ConsoleLevel>,
+    /// The position of the open entry.
+    closed_bytes: u64,
     lines_total: u64,
     entries_total: u64,
 }
@@ -38,7 +46,9 @@ impl Output {
             head: Segment::default(),
             head_is_open: true,
             tail: Segment::default(),
-            bytes_total: 0,
+            open: OpenEntry::default(),
+            line_level: None,
+            closed_bytes: 0,
             lines_total: 0,
             entries_total: 0,
         }
@@ -51,37 +61,37 @@ impl Output {
 
     /// Total bytes printed.
     pub(crate) fn bytes_total(&self) -> u64 {
-        self.bytes_total
+        self.closed_bytes + self.open.text.len() as u64
     }
 
     /// Bytes printed but not retained.
     pub(crate) fn bytes_dropped(&self) -> u64 {
-        self.bytes_total - (self.head.len() + self.tail.len()) as u64
+        self.closed_bytes - (self.head.len() + self.tail.len()) as u64
     }
 
     /// The memory used by the retained output.
     pub fn retained_bytes(&self) -> usize {
-        self.head.retained_bytes() + self.tail.retained_bytes()
+        self.head.retained_bytes() + self.tail.retained_bytes() + self.open.text.capacity()
     }
 
     /// Frees spare capacity. Called once the output is complete.
     pub fn shrink(&mut self) {
+        self.close_entry();
+        self.open.text.shrink_to_fit();
         self.head.shrink();
         self.tail.shrink();
     }
 
-    /// Appends one console call.
-    pub fn push(&mut self, line: &ConsoleLine) {
-        let level = line.level();
-        let chunks = [prefix(level), &line.text, "\n"];
-        let bytes = chunks.iter().map(|chunk| chunk.len()).sum::<usize>();
+    /// Appends an entry, whose text starts with the level's prefix if it `has_prefix`.
+    fn push_entry(&mut self, level: ConsoleLevel, text: &str, has_prefix: bool) {
+        let bytes = text.len();
+        let entry = || Entry::new(level, bytes, !has_prefix, !text.ends_with('\n'));
         if self.head_is_open {
             let entries_max = self.bytes_max / 2 / ENTRY_BYTES_MIN;
             if self.head.len() + bytes <= self.bytes_max / 2
                 && self.head.entry_count() < entries_max.max(1)
             {
-                self.head
-                    .push(Entry::new(level, bytes, false, false), chunks);
+                self.head.push(entry(), text);
                 self.advance(bytes, self.head.end_line());
                 return;
             }
@@ -89,11 +99,10 @@ impl Output {
             self.restart_tail(0, 0);
         }
         if bytes > self.tail_bytes_max() {
-            self.push_huge(level, &chunks.concat());
+            self.push_huge(level, text, has_prefix);
             return;
         }
-        self.tail
-            .push(Entry::new(level, bytes, false, false), chunks);
+        self.tail.push(entry(), text);
         self.advance(bytes, self.tail.end_line());
         let bytes_max = self.tail_bytes_max();
         let entries_max = self.bytes_max / ENTRY_BYTES_MIN;
@@ -105,13 +114,13 @@ impl Output {
 
     /// Appends an entry that is too large for the tail. Its start goes into the head if the head has space and nothing
     /// comes between them. Its end replaces the tail.
-    fn push_huge(&mut self, level: ConsoleLevel, text: &str) {
+    fn push_huge(&mut self, level: ConsoleLevel, text: &str, has_prefix: bool) {
         let mut rest = text;
         let head_free_bytes = (self.bytes_max / 2).saturating_sub(self.head.len());
-        if self.tail.is_empty() && self.bytes_dropped() == 0 && head_free_bytes > 0 {
-            let (start, end) = text.split_at(text.floor_char_boundary(head_free_bytes));
-            let entry = Entry::new(level, start.len(), false, true);
-            self.head.push(entry, [start, "", ""]);
+        let (start, end) = text.split_at(text.floor_char_boundary(head_free_bytes));
+        if self.tail.is_empty() && self.bytes_dropped() == 0 && !start.is_empty() {
+            let entry = Entry::new(level, start.len(), !has_prefix, true);
+            self.head.push(entry, start);
             self.advance(start.len(), self.head.end_line());
             rest = end;
         }
@@ -122,10 +131,10 @@ impl Output {
             dropped.len(),
             memchr_iter(b'\n', dropped.as_bytes()).count(),
         );
-        let start_cut = retained.len() < text.len();
+        let start_cut = !has_prefix || retained.len() < text.len();
         self.tail.push(
-            Entry::new(level, retained.len(), start_cut, false),
-            [retained, "", ""],
+            Entry::new(level, retained.len(), start_cut, !retained.ends_with('\n')),
+            retained,
         );
         self.advance(rest.len(), self.tail.end_line());
     }
@@ -136,14 +145,14 @@ impl Output {
 
     fn restart_tail(&mut self, skipped_bytes: usize, skipped_lines: usize) {
         self.tail.restart(
-            self.bytes_total + skipped_bytes as u64,
+            self.closed_bytes + skipped_bytes as u64,
             self.lines_total + skipped_lines as u64,
             self.entries_total,
         );
     }
 
     fn advance(&mut self, bytes: usize, lines_total: u64) {
-        self.bytes_total += bytes as u64;
+        self.closed_bytes += bytes as u64;
         self.lines_total = lines_total;
         self.entries_total += 1;
     }
@@ -163,6 +172,7 @@ impl Output {
         }
         self.tail
             .copy(self.tail.first_byte, self.tail.end_byte(), &mut text);
+        text.extend_from_slice(self.open.text.as_bytes());
         into_text(text)
     }
 }

@@ -7,7 +7,7 @@ use super::{Output, gap_marker, into_text};
 /// Selects a part of the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OutputQuery {
-    /// Whole lines.
+    /// Whole lines. An unfinished line is left for a later page.
     Lines {
         /// The first line, starting at 1.
         offset: u64,
@@ -73,15 +73,16 @@ impl Output {
         } else {
             (&self.tail, line.max(self.tail.first_line))
         };
-        if line >= head_lines && line >= self.tail.end_line() {
-            return self.empty_page(line + 1, self.bytes_total);
+        if line >= self.lines_total {
+            return self.empty_page(line + 1, self.bytes_total());
         }
 
         let start = segment.line_start(line);
         let mut end = start;
         let mut lines = 0;
         let mut broken = false;
-        while lines < limit.max(1) && end - start < PAGE_BYTES && end < segment.end_byte() {
+        let lines_max = limit.clamp(1, self.lines_total - line);
+        while lines < lines_max && end - start < PAGE_BYTES && end < segment.end_byte() {
             lines += 1;
             match segment.after_break(end) {
                 Some(next) => end = next,
@@ -97,8 +98,10 @@ impl Output {
         let mut next_byte = end;
         let mut next_line = last + 1;
         if broken {
-            // The gap starts inside this line. The tail either continues the same line or starts in a later one.
-            data.extend_from_slice(gap_marker(self.bytes_dropped()).as_bytes());
+            // The head ends inside this line. The tail either continues the same line or starts in a later one.
+            if gap_after_head {
+                data.extend_from_slice(gap_marker(self.bytes_dropped()).as_bytes());
+            }
             next_byte = self.tail.first_byte;
             if self.tail.first_line + 1 == last {
                 next_byte = self
@@ -123,7 +126,7 @@ impl Output {
             start_byte: start,
             end_byte: end,
             next_byte_offset: next_byte,
-            has_more: next_byte < self.bytes_total,
+            has_more: next_line <= self.lines_total,
             ..self.empty_page(0, 0)
         }
     }
@@ -135,18 +138,32 @@ impl Output {
             &self.tail
         };
         let start = offset.max(segment.first_byte);
-        if start >= segment.end_byte() {
+        if start >= self.bytes_total() {
             return self.empty_page(self.lines_total + 1, offset);
         }
-        let start = segment.boundary_from(start);
-        let wanted = start.saturating_add(limit).min(segment.end_byte());
-        let mut end = segment.boundary_up_to(wanted);
-        if end <= start && start < segment.end_byte() {
-            end = segment.boundary_from(start + 1);
+        let mut data = Vec::new();
+        let (start, start_line) = if start < segment.end_byte() {
+            let start = segment.boundary_from(start);
+            let wanted = start.saturating_add(limit).min(segment.end_byte());
+            let mut end = segment.boundary_up_to(wanted);
+            if end <= start && start < segment.end_byte() {
+                end = segment.boundary_from(start + 1);
+            }
+            segment.copy(start, end, &mut data);
+            (start, segment.line_of(start) + 1)
+        } else {
+            let index = start.saturating_sub(self.closed_bytes) as usize;
+            let index = self.open.text.ceil_char_boundary(index);
+            (self.closed_bytes + index as u64, self.lines_total + 1)
+        };
+        if let Some(index) = (start + data.len() as u64).checked_sub(self.closed_bytes) {
+            let open = &self.open.text[index as usize..];
+            let free_bytes = limit.saturating_sub(data.len() as u64) as usize;
+            let bytes_min = open.ceil_char_boundary(usize::from(data.is_empty()));
+            let bytes = open.floor_char_boundary(free_bytes).max(bytes_min);
+            data.extend_from_slice(&open.as_bytes()[..bytes]);
         }
-        let mut data = Vec::with_capacity((end - start) as usize);
-        segment.copy(start, end, &mut data);
-        let start_line = segment.line_of(start) + 1;
+        let end = start + data.len() as u64;
         let breaks = memchr::memchr_iter(b'\n', &data).count() as u64;
         let ends_with_break = data.last() == Some(&b'\n');
         let next = if end == self.head.end_byte() && self.bytes_dropped() > 0 {
@@ -162,7 +179,7 @@ impl Output {
             start_byte: start,
             end_byte: end,
             next_byte_offset: next,
-            has_more: next < self.bytes_total,
+            has_more: next < self.bytes_total(),
             ..self.empty_page(0, 0)
         }
     }
@@ -178,15 +195,13 @@ impl Output {
             start_byte: next_byte_offset,
             end_byte: next_byte_offset,
             next_byte_offset,
-            total_bytes: self.bytes_total,
+            total_bytes: self.bytes_total(),
             dropped_bytes: self.bytes_dropped(),
             has_more: false,
         }
     }
 
     fn head_ends_inside_a_line(&self) -> bool {
-        !self.head.is_empty()
-            && self.head.entry(self.head.end_entry() - 1).end_is_cut()
-            && self.bytes_dropped() > 0
+        !self.head.is_empty() && self.head.entry(self.head.end_entry() - 1).end_is_cut()
     }
 }

@@ -8,8 +8,8 @@ use worker_protocol::ConsoleLevel;
 /// Minimum distance between marks. It bounds the scan for the start of a line.
 const MARK_BYTES: u64 = 4096;
 
-/// One console call or part of one: its length including the line break, its level, and whether its start or end was
-/// truncated. Bit-packed, because there can be as many entries as lines.
+/// An entry or part of one: its length, its level, and whether it lacks the level's prefix (its start is cut) or a final
+/// line break (its end is cut). Bit-packed, because there can be as many entries as lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Entry(u32);
 
@@ -120,19 +120,17 @@ impl Segment {
         }
     }
 
-    /// Appends an entry whose text is the concatenation of `pieces`.
-    pub fn push(&mut self, entry: Entry, pieces: [&str; 3]) {
-        for piece in pieces {
-            let start = self.end_byte();
-            for position in memchr_iter(b'\n', piece.as_bytes()) {
-                self.breaks += 1;
-                self.mark(Mark {
-                    byte: start + position as u64 + 1,
-                    line: self.end_line(),
-                });
-            }
-            self.text.extend(piece.as_bytes());
+    /// Appends an entry.
+    pub fn push(&mut self, entry: Entry, text: &str) {
+        let start = self.end_byte();
+        for position in memchr_iter(b'\n', text.as_bytes()) {
+            self.breaks += 1;
+            self.mark(Mark {
+                byte: start + position as u64 + 1,
+                line: self.end_line(),
+            });
         }
+        self.text.extend(text.as_bytes());
         self.entries.push_back(entry);
     }
 

@@ -1,6 +1,9 @@
 //! Tests of retaining, paging and following console output.
 
+use worker_protocol::ConsoleLine;
+
 use super::*;
+use crate::run::Event;
 
 fn line(level: ConsoleLevel, text: &str) -> ConsoleLine {
     ConsoleLine {
@@ -257,31 +260,77 @@ fn a_tiny_limit_works() {
         read_by_lines(&output, 1);
         read_by_bytes(&output, 1);
         let mut cursor = Cursor::default();
-        while output.next(&mut cursor) != Entries::None {}
+        while !output.next(&mut cursor).is_empty() {}
+    }
+}
+
+/// What a client makes of the events so far.
+#[derive(Default)]
+struct Client {
+    cursor: Cursor,
+    lines: Vec<(u64, ConsoleLevel, String)>,
+    gaps: Vec<(u64, u64, u64)>,
+    exact: String,
+}
+
+impl Client {
+    fn read(&mut self, output: &Output) {
+        loop {
+            let mut events = output.next(&mut self.cursor);
+            if events.is_empty() {
+                if !output.has_partial(&self.cursor) {
+                    return;
+                }
+                events.push(output.next_partial(&mut self.cursor));
+            }
+            for event in events {
+                match event {
+                    Event::Line {
+                        seq,
+                        level,
+                        text,
+                        rest,
+                    } => {
+                        self.exact += &rest.unwrap_or_else(|| format!("{text}\n"));
+                        self.lines.push((seq, level, text));
+                    }
+                    Event::Partial { text, .. } => self.exact += &text,
+                    Event::Gap {
+                        seq,
+                        dropped,
+                        dropped_bytes,
+                    } => self.gaps.push((seq, dropped, dropped_bytes)),
+                    Event::End(_) => unreachable!("the record sends it"),
+                }
+            }
+        }
+    }
+
+    fn texts(&self) -> Vec<&str> {
+        self.lines.iter().map(|line| line.2.as_str()).collect()
     }
 }
 
 #[test]
 fn a_follower_gets_each_entry_once_with_its_level() {
     let mut output = Output::new(1 << 16);
-    let mut cursor = Cursor::default();
-    assert_eq!(output.next(&mut cursor), Entries::None);
+    let mut client = Client::default();
     output.push(&line(ConsoleLevel::Warn, "a\nb"));
     output.push(&log(""));
+    client.read(&output);
+    client.read(&output);
     assert_eq!(
-        output.next(&mut cursor),
-        Entries::Some(vec![
+        client.lines,
+        [
             (1, ConsoleLevel::Warn, "a\nb".to_owned()),
             (2, ConsoleLevel::Log, String::new()),
-        ])
+        ]
     );
-    assert_eq!(output.next(&mut cursor), Entries::None);
     output.push(&log("c"));
-    let mut late = output.cursor_after(2);
-    assert_eq!(late, cursor);
-    let last = Entries::Some(vec![(3, ConsoleLevel::Log, "c".to_owned())]);
-    assert_eq!(output.next(&mut late), last);
-    assert_eq!(output.cursor_after(99), late);
+    assert_eq!(output.cursor_after(2), client.cursor);
+    client.read(&output);
+    assert_eq!(client.lines[2..], [(3, ConsoleLevel::Log, "c".to_owned())]);
+    assert_eq!(output.cursor_after(99), client.cursor);
 }
 
 #[test]
@@ -290,37 +339,96 @@ fn slow_follower_receives_a_gap() {
     for number in 1..=1000 {
         output.push(&log(&format!("line {number}")));
     }
-    let mut cursor = Cursor::default();
-    let mut next = 1;
-    let mut missed = 0;
-    loop {
-        match output.next(&mut cursor) {
-            Entries::Some(batch) => {
-                for (number, _, text) in batch {
-                    assert_eq!(number, next);
-                    assert_eq!(text, format!("line {number}"));
-                    next += 1;
-                }
-            }
-            Entries::Gap {
-                last,
-                entries,
-                bytes,
-            } => {
-                assert_eq!(last + 1, next + entries);
-                assert_eq!(bytes, output.bytes_dropped());
-                missed += entries;
-                next = last + 1;
-            }
-            Entries::None => break,
-        }
+    let mut client = Client::default();
+    client.read(&output);
+    for (number, _, text) in &client.lines {
+        assert_eq!(*text, format!("line {number}"));
     }
-    assert_eq!(next, 1001);
-    assert!(missed > 0);
+    let last = output.tail.first_entry;
+    let missed = 1000 - client.lines.len() as u64;
+    assert_eq!(client.gaps, [(last, missed, output.bytes_dropped())]);
     // A follower that reconnects inside the gap gets only the rest of the gap.
-    let mut cursor = output.cursor_after(500);
-    match output.next(&mut cursor) {
-        Entries::Gap { last, entries, .. } => assert_eq!(entries, last - 500),
-        other => panic!("expected a gap, got {other:?}"),
+    let mut late = Client {
+        cursor: output.cursor_after(500),
+        ..Client::default()
+    };
+    late.read(&output);
+    assert_eq!(late.gaps[0].1, last - 500);
+}
+
+#[test]
+fn writes_are_visible_at_once_and_lines_stay_whole() {
+    for (chunks, lines) in [
+        (&["12", "50\n"][..], &["1250"][..]),
+        (&["a\r", "\nb\r", "\n"], &["a\r", "b\r"]),
+        (&["\r25%", "\r50%", "\n"], &["\r25%", "\r50%"]),
+        (&["25%\r", "50%\rdo", "ne\n"], &["25%\r", "50%\r", "done"]),
+        (&["a", "\n", "\n"], &["a", ""]),
+    ] {
+        let mut output = Output::new(1000);
+        let mut client = Client::default();
+        for (index, chunk) in chunks.iter().enumerate() {
+            output.write(ConsoleLevel::Log, chunk);
+            client.read(&output);
+            let written = chunks[..=index].concat();
+            assert_eq!(client.exact, written);
+            assert_eq!(output.render(), written);
+            assert_eq!(read_by_bytes(&output, 2), written);
+        }
+        assert_eq!(client.texts(), lines);
+    }
+}
+
+#[test]
+fn streams_keep_their_order() {
+    let mut output = Output::new(1000);
+    output.write(ConsoleLevel::Log, "Total: ");
+    output.push(&log("42"));
+    output.write(ConsoleLevel::Log, "a");
+    output.write(ConsoleLevel::Error, "\r1");
+    output.write(ConsoleLevel::Error, "\r2\n");
+    output.write(ConsoleLevel::Log, "b");
+    assert_eq!(read_by_lines(&output, 1), "Total: 42\na[ERROR] \r1\r2\n");
+    output.end_line();
+    assert_eq!(output.render(), "Total: 42\na[ERROR] \r1\r2\nb\n");
+}
+
+#[test]
+fn single_bytes_are_retained_up_to_the_limit_and_bounded_beyond_it() {
+    let mut output = Output::new(4096);
+    for count in 1..=100_000 {
+        output.write(ConsoleLevel::Log, "x");
+        assert!(count > 4096 || output.bytes_dropped() == 0);
+        assert!(output.retained_bytes() < 8 * 4096);
+    }
+    output.end_line();
+    assert_eq!(output.bytes_total() - output.bytes_dropped(), 4096);
+}
+
+#[test]
+fn every_reader_agrees_with_any_sequence_of_writes() {
+    const CHUNKS: [&str; 7] = ["é", "\n", "\r", "a\nb", "\r🦀", "c\r\n", "long long line"];
+    for mut choices in 0..CHUNKS.len().pow(4) {
+        let (mut whole, mut small) = (Output::new(1000), Output::new(choices as u64 % 23 + 1));
+        let (mut client, mut small_client) = (Client::default(), Client::default());
+        let mut written = String::new();
+        for _ in 0..4 {
+            let chunk = CHUNKS[choices % CHUNKS.len()];
+            choices /= CHUNKS.len();
+            written += chunk;
+            whole.write(ConsoleLevel::Log, chunk);
+            client.read(&whole);
+            assert_eq!(client.exact, written);
+            assert_eq!(read_by_bytes(&whole, 3), written);
+            let lines_bytes = written.rfind('\n').map_or(0, |index| index + 1);
+            assert_eq!(read_by_lines(&whole, 2), written[..lines_bytes]);
+
+            small.write(ConsoleLevel::Log, chunk);
+            small_client.read(&small);
+            assert_eq!(small.bytes_total(), written.len() as u64);
+            read_by_bytes(&small, 3);
+            let lines = read_by_lines(&small, 2);
+            assert!(small.bytes_dropped() > 0 || lines == written[..lines_bytes]);
+        }
     }
 }

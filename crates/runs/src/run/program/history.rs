@@ -2,7 +2,7 @@
 
 use egress::CallRecord;
 use sessions::{Error, HeapId, Sessions};
-use worker_protocol::{ConsoleLevel, ConsoleLine};
+use worker_protocol::ConsoleLevel;
 
 use super::pending_calls::REPORTED_CALLS_MAX;
 use crate::run::output::Output;
@@ -70,12 +70,13 @@ pub(super) async fn collect_output(
     let (mut texts, mut calls, mut bytes) = (vec![after.0], after.1, 0);
     while let Some(heap) = next {
         if texts.len() > steps_max || bytes > BYTES_MAX {
-            texts.push("[earlier output is in the steps of the task]".to_owned());
+            texts.push("[earlier output is in the steps of the task]\n".to_owned());
             break;
         }
         let reply = match load_step(sessions, heap).await {
             Err(Error::HeapNotFound { .. }) => {
-                texts.push("[earlier output was deleted with the task's oldest steps]".to_owned());
+                texts
+                    .push("[earlier output was deleted with the task's oldest steps]\n".to_owned());
                 break;
             }
             loaded => loaded?.reply,
@@ -87,19 +88,15 @@ pub(super) async fn collect_output(
         next = reply.step.and_then(|step| step.last_output_step);
     }
     let mut output = Output::new(output_bytes_max);
-    for text in texts.iter().rev().filter(|text| !text.is_empty()) {
-        let text = text.strip_suffix('\n').unwrap_or(text).to_owned();
-        output.push(&ConsoleLine {
-            level: ConsoleLevel::Log.into(),
-            text,
-            is_chunk: false,
-        });
+    for text in texts.iter().rev() {
+        output.write(ConsoleLevel::Log, text);
     }
     Ok((output, calls, next.is_some()))
 }
 
 /// Returns a page of the output of all steps up to `step`, followed by `after`, and whether the earliest output
-/// is left out. `steps_max` lowers the limit on the number of steps that are read.
+/// is left out. `steps_max` lowers the limit on the number of steps that are read. The last line of a task that
+/// `has_ended` is complete.
 ///
 /// # Errors
 /// Fails if a step cannot be read.
@@ -107,10 +104,14 @@ pub async fn output_page(
     sessions: &Sessions,
     step: Option<HeapId>,
     after: String,
+    has_ended: bool,
     query: OutputQuery,
     steps_max: Option<usize>,
 ) -> Result<(OutputPage, bool), Error> {
-    let (output, _, is_cut) =
+    let (mut output, _, is_cut) =
         collect_output(sessions, step, (after, Vec::new()), u64::MAX, steps_max).await?;
+    if has_ended {
+        output.end_line();
+    }
     Ok((output.page(query), is_cut))
 }

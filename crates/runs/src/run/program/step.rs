@@ -66,6 +66,9 @@ pub struct Step {
     pub timer_ms: Option<u64>,
     /// Bytes of output that the execution had printed when it took the step.
     pub printed_bytes: u64,
+    /// The console level of the line that the output leaves unfinished.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) line_level: Option<i32>,
     /// The latest earlier step with output or calls.
     #[serde(rename = "told_before")]
     pub(super) last_output_step: Option<HeapId>,

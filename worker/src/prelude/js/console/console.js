@@ -34,8 +34,6 @@ const printInChunks = (level, text) => {
 
 const write = (level, text) => {
   if (muted) return;
-  // What was written without a newline comes before.
-  if (internal.flushOutput !== undefined) internal.flushOutput();
   const indented = margin === "" ? text : cutText(margin + indentLines(text, margin), callCharsMax());
   if (indented.length > TEXT_CHARS_MAX && hasSeparateStreams()) printInChunks(level, `${indented}\n`);
   else print(level, indented);
@@ -205,8 +203,6 @@ ObjectDefineProperty(console, "Console", {
 defineGlobal("console", console);
 
 internal.console = methods;
-/** Set by whoever holds back a part of a line. @type {(() => void) | undefined} */
-internal.flushOutput = undefined;
 internal.setConsoleMuted = (value) => {
   muted = value;
 };

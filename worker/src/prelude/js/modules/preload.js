@@ -31,7 +31,7 @@ internal.endTrial = () => {
   forgetModules();
   internal.process = process;
   internal.modules.importTracer = internal.modules.requireTracer = undefined;
-  internal.flushOutput = internal.exportsOfModule = internal.checkSocketInterception = internal.refusalOfRun = undefined;
+  internal.exportsOfModule = internal.checkSocketInterception = internal.refusalOfRun = undefined;
   for (let i = 0; i < PRELOADED.length; i++) requireBuiltin(PRELOADED[i]);
   // Their first touch would write to the global object.
   for (let i = 0; i < GLOBALS.length; i++) void globalThis[GLOBALS[i]];

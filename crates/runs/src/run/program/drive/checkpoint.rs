@@ -224,6 +224,7 @@ impl Program<'_> {
             number: self.steps,
             timer_ms: paused.timer_ms,
             printed_bytes: self.guard.record.output_bytes_total(),
+            line_level: self.guard.record.line_level().map(i32::from),
             last_output_step: self.last_output_step,
             withdrawn_signals,
             hold_until_ms: self.hold_until_ms,

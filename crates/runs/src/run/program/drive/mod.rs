@@ -202,6 +202,8 @@ impl Program<'_> {
             self.steps = step.number;
             self.hold_until_ms = step.hold_until_ms;
             self.last_output_step = committed.last_with_output();
+            let line_level = step.line_level.and_then(|level| level.try_into().ok());
+            self.guard.record.continue_line(line_level);
             self.delivery.restore(step.discarded_signals.clone());
             let task = self.inbox.record().await?;
             self.settings.woken_ms = task.run_at_ms.min(task.changed_ms);
@@ -273,6 +275,8 @@ impl Program<'_> {
             };
             record.slot_holder.take(run_slot.ok_or(Error::TaskOver)?);
         }
+        let mut output = Output::new(self.limits.output_bytes_max);
+        output.continue_line(record.line_level());
         let slice = SliceHost {
             record,
             pending_calls: &self.pending_calls,
@@ -282,7 +286,7 @@ impl Program<'_> {
                 before_calls: inner.before_calls(Some(&self.inbox.task)),
                 ..self.call_context.clone()
             },
-            output: Mutex::new(Output::new(self.limits.output_bytes_max)),
+            output: Mutex::new(output),
             cpu_before: self.cpu,
             has_called: AtomicBool::new(false),
             has_used_host: AtomicBool::new(false),
@@ -344,10 +348,14 @@ impl Program<'_> {
             output,
             ..
         } = slice;
-        set_output(
-            &mut reply,
-            &output.into_inner().unwrap_or_else(PoisonError::into_inner),
-        );
+        let mut output = output.into_inner().unwrap_or_else(PoisonError::into_inner);
+        if paused.is_some() {
+            output.close_entry();
+        } else {
+            output.end_line();
+            supervisor::RunHost::end_output(&**record);
+        }
+        set_output(&mut reply, &output);
         reply.calls = [
             call_context.call_log.records(),
             self.pending_calls.table().take_records(paused.is_none()),

@@ -1,0 +1,64 @@
+//! Passes the output of one attempt of a run to its host.
+
+use worker_protocol::{Console, ConsoleLine, ToWorker, to_worker};
+
+use crate::RunHost;
+
+/// Ends the host's output when it is dropped.
+pub struct Printer<'a> {
+    host: &'a dyn RunHost,
+    received: usize,
+    /// How many lines and chunks the host has got, also from an earlier attempt.
+    forwarded: &'a mut usize,
+    is_shell_script: bool,
+    is_in_line: bool,
+}
+
+impl<'a> Printer<'a> {
+    /// Creates the printer for the run that `frame` starts.
+    pub fn new(host: &'a dyn RunHost, frame: &ToWorker, forwarded: &'a mut usize) -> Self {
+        let is_shell_script =
+            matches!(&frame.frame, Some(to_worker::Frame::Run(run)) if run.shell_script.is_some());
+        Self {
+            host,
+            received: 0,
+            forwarded,
+            is_shell_script,
+            is_in_line: false,
+        }
+    }
+
+    /// Whether the worker has sent any output.
+    pub fn has_printed(&self) -> bool {
+        self.received > 0
+    }
+
+    /// Passes a batch on.
+    pub fn print(&mut self, console: Console) {
+        for line in console.lines {
+            self.received += 1;
+            if self.received > *self.forwarded {
+                *self.forwarded = self.received;
+                self.forward(line);
+            }
+        }
+    }
+
+    fn forward(&mut self, line: ConsoleLine) {
+        // A script writes only chunks. Anything else is a message about it, which must not pass for its output.
+        if self.is_shell_script && self.is_in_line && !line.is_chunk {
+            self.host
+                .print(ConsoleLine::new(line.level(), String::new()));
+        }
+        if !line.text.is_empty() {
+            self.is_in_line = line.is_chunk && !line.text.ends_with('\n');
+        }
+        self.host.print(line);
+    }
+}
+
+impl Drop for Printer<'_> {
+    fn drop(&mut self) {
+        self.host.end_output();
+    }
+}

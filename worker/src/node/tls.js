@@ -1,5 +1,5 @@
 // node:tls, for clients. A TLSSocket carries plain text, and the node encrypts it. On a TCP connection of the node, the
-// socket's options apply (internal/net/tcp/). On the HTTP bridge they have no effect: the host calls use https: or wss:.
+// socket's options apply (internal/net/tcp/). On the HTTP bridge, the host calls use https: or wss: instead.
 
 const { Socket, _normalizeArgs } = require("node:net");
 const { unavailable } = require("internal:errors");
@@ -43,6 +43,12 @@ class TLSSocket extends Socket {
     this.on("connect", () => {
       if (this._handle?.remoteName !== undefined) {
         require("internal:net/tcp/secure_socket").secure(this, options ?? {}, (/** @type {Net.TlsSession} */ session) => (this.#session = session));
+        return;
+      }
+      const hostname = options?.servername || options?.host;
+      const refusal = require("internal:net/outbound/options").refusalOfTls(options ?? {}, hostname);
+      if (refusal !== undefined) {
+        this.destroy(refusal);
         return;
       }
       this.authorized = true;

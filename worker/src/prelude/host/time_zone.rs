@@ -1,5 +1,49 @@
 //! The local time zone of `Date`, `Intl` and `Temporal`. It is ICU's default, and thus part of the heap.
 
+use std::ffi::{c_char, c_int, c_void};
+
+/// `UCAL_GREGORIAN`
+const GREGORIAN: c_int = 1;
+/// The `UCalendarDateFields` of the year, month, day, hour, minute and second.
+const FIELDS: [c_int; 6] = [1, 2, 5, 11, 12, 13];
+
+unsafe extern "C" {
+    fn ucal_open_78(
+        zone: *const u16,
+        zone_length: i32,
+        locale: *const c_char,
+        kind: c_int,
+        status: *mut c_int,
+    ) -> *mut c_void;
+    fn ucal_setMillis_78(calendar: *mut c_void, time_ms: f64, status: *mut c_int);
+    fn ucal_get_78(calendar: *const c_void, field: c_int, status: *mut c_int) -> i32;
+    fn ucal_close_78(calendar: *mut c_void);
+}
+
+/// Returns the local year, month (from 0), day, hour, minute and second of a time since 1970.
+pub fn local_time(time_secs: i64) -> Option<[i32; 6]> {
+    let mut status = 0;
+    // SAFETY: a null zone selects the default. The calendar is used only between its creation and its release.
+    let fields = unsafe {
+        let calendar = ucal_open_78(
+            std::ptr::null(),
+            0,
+            c"".as_ptr(),
+            GREGORIAN,
+            &raw mut status,
+        );
+        if calendar.is_null() {
+            return None;
+        }
+        ucal_setMillis_78(calendar, time_secs as f64 * 1000.0, &raw mut status);
+        let fields = FIELDS.map(|field| ucal_get_78(calendar, field, &raw mut status));
+        ucal_close_78(calendar);
+        fields
+    };
+    // A negative status is only a warning.
+    (status <= 0).then_some(fields)
+}
+
 /// `setTimeZone(setting)`: selects the zone that a value of `TZ` names. Returns false, and changes nothing, if there is
 /// no such zone.
 pub fn set_time_zone(

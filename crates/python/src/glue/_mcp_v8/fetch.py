@@ -16,6 +16,7 @@ CODINGS_MAX = 5
 # No connection was established, so a library may safely retry any method.
 CONNECT_CODES = {"dns_failed", "connection_refused", "connection_failed"}
 NO_PROXIES = "code cannot choose a proxy; the operator can set HTTPS_PROXY for the node"
+NO_CLIENT_CERTIFICATES = "a TLS client certificate is not available in this sandbox; authenticate with a header"
 
 
 class FetchError(ConnectionError):
@@ -54,6 +55,11 @@ def start(method: str, url: str, headers: Iterable[tuple[str, str]], body: bytes
     """Sends a request. The result is a `Response`, even for a redirect."""
     request = {"method": method, "url": url, "headers": [pair for pair in headers if pair[0].lower() not in CONNECTION_HEADERS]}
     return Operation("fetch", request, to_js(body) if body else None, convert=Response, convert_failure=_to_error)
+
+
+def has_client_certificate(context: object) -> bool:
+    """Pyodide's `ssl` sets this attribute in `load_cert_chain`."""
+    return hasattr(context, "_certfile_data")
 
 
 def with_timeout(operation: Operation, seconds: float | None) -> Operation:

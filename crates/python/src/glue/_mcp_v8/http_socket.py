@@ -125,10 +125,20 @@ class ResponseStream(io.RawIOBase):
             raise
 
 
+def _check_tls_options(options: dict[str, Any]) -> None:
+    """Takes the attributes of a connection of `http.client` or urllib3."""
+    if options.get("cert_file") or fetch.has_client_certificate(options.get("_context") or options.get("ssl_context")):
+        raise NotImplementedError(fetch.NO_CLIENT_CERTIFICATES)
+    if options.get("assert_fingerprint"):
+        raise NotImplementedError("assert_fingerprint is not available in this sandbox; the node verifies the certificate")
+
+
 def _connect(connection: Any) -> None:
     if connection._tunnel_host:
         raise fetch.FetchError(fetch.NO_PROXIES)
     scheme = "https" if connection.default_port == HTTPS_PORT else "http"
+    if scheme == "https":
+        _check_tls_options(vars(connection))
     host = f"[{connection.host}]" if ":" in connection.host else connection.host
     port = "" if connection.port == connection.default_port else f":{connection.port}"
     timeout = connection.timeout if isinstance(connection.timeout, int | float | None) else socket.getdefaulttimeout()

@@ -61,9 +61,11 @@ def _timeout(request: Any) -> Any:
 def patch_httpx(httpx: Any) -> None:
     body_type = type("ResponseBody", (ResponseBody, httpx.SyncByteStream, httpx.AsyncByteStream), {})
 
-    def initialize(_transport: object, *_args: object, proxy: object = None, uds: object = None, **_options: object) -> None:
+    def initialize(_transport: object, *_args: object, proxy: object = None, uds: object = None, **options: object) -> None:
         if proxy is not None or uds is not None:
             raise httpx.ProxyError(fetch.NO_PROXIES)
+        if options.get("cert") or fetch.has_client_certificate(options.get("verify")):
+            raise NotImplementedError(fetch.NO_CLIENT_CERTIFICATES)
 
     def start(request: Any, body: bytes) -> Operation:
         if request.url.scheme not in ("http", "https"):

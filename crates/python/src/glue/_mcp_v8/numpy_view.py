@@ -41,6 +41,22 @@ def _summing_products(function: Function) -> Function:
     return lambda first, *args, **options: (compute if isinstance(first, str) else function)(first, *args, **options)
 
 
+def _refusing_error_modes(function: Function) -> Function:
+    """WebAssembly has no floating-point flags, so NumPy never notices these errors. Libraries set the modes for their own checks."""
+
+    def call(*args: Any, **options: Any) -> Any:
+        modes = dict(zip(("all", "divide", "over", "under", "invalid"), args, strict=False)) | options
+        for kind, mode in modes.items():
+            if isinstance(mode, str) and mode in ("raise", "call", "print", "log"):
+                raise NotImplementedError(
+                    f"np.{function.__name__}({kind}={mode!r}) is not available in this sandbox, where NumPy cannot detect "
+                    "floating-point errors; check the result instead, as with np.isfinite(result).all()"
+                )
+        return function(*args, **options)
+
+    return call
+
+
 ADAPTED: dict[str, dict[Adapter, str]] = {
     "numpy": {
         creating: """amax amin append apply_along_axis around array array_split asanyarray asarray asarray_chkfinite ascontiguousarray
@@ -61,6 +77,7 @@ ADAPTED: dict[str, dict[Adapter, str]] = {
         describing: "can_cast issubdtype promote_types result_type",
         _deduplicating: "unique unique_all unique_counts unique_inverse unique_values",
         _parsing: "fromstring",
+        _refusing_error_modes: "errstate seterr",
         _selecting: "where",
         _summing_products: "einsum",
     },

@@ -35,8 +35,7 @@ class ProcessState:
             (_exchange_recursion_limit, sys.getrecursionlimit()),
             (session_imports.exchange, session_imports.ModuleSet({"__main__": ModuleType("__main__")}, {})),
         ]
-        extra_paths = [os.path.join(directory, path) for path in environment.get("PYTHONPATH", "").split(":") if path]
-        self.add(sys, argv=[""], path=extra_paths + [path for path in sys.path if path.startswith("/lib/")])
+        self.add(sys, argv=[""], path=[path for path in sys.path if path.startswith("/lib/")])
         self.add(sys, **dict.fromkeys([*STREAMS, *(f"__{name}__" for name in STREAMS)]), excepthook=sys.__excepthook__)
         self.add(warnings, filters=list(warnings.filters), showwarning=warnings.showwarning)
         # `logging.captureWarnings` keeps the previous function here.

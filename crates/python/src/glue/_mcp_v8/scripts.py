@@ -30,6 +30,8 @@ from .patch_logs import PatchLog
 from .process_state import STREAMS, ProcessState
 
 USAGE_STATUS = 2
+# These change no result: text is UTF-8 anyway, and the others concern start-up, crashes and caches.
+HARMLESS_X_OPTIONS = ("utf8", "faulthandler", "frozen_modules", "pycache_prefix")
 # An exception in these modules could lose a callback, or interrupt the clean-up.
 UNINTERRUPTIBLE = ("_mcp_v8", "asyncio", "pyodide", "contextlib")
 
@@ -183,43 +185,55 @@ def _usage_error(message: str) -> SystemExit:
     return SystemExit(USAGE_STATUS)
 
 
-def _parse(arguments: list[str]) -> tuple[dict[str, str], list[str]]:
+def _parse(arguments: list[str]) -> tuple[list[tuple[str, str]], list[str]]:
     """Returns the interpreter's options, which end with -c or -m, and the remaining arguments."""
     end = next((index + (1 if word[2:] else 2) for index, word in enumerate(arguments) if word.startswith(("-c", "-m"))), len(arguments))
     try:
         options, operands = getopt.getopt(arguments[:end], "c:m:W:X:BEIPqsSuV", ["version"])
     except getopt.GetoptError as error:
         raise _usage_error(f"{error} in this sandbox") from None
-    return dict(options), operands + arguments[end:]
+    for name, value in options:
+        if name == "-X" and value.partition("=")[0] not in HARMLESS_X_OPTIONS:
+            raise _usage_error(f"option -X {value} not recognized in this sandbox")
+    return options, operands + arguments[end:]
 
 
 def _execute(arguments: list[str], sources: list[bytes]) -> None:
     """Adds the main program to `sources`, unless it is a module."""
-    options, operands = _parse(arguments)
+    listed, operands = _parse(arguments)
+    options = dict(listed)
     namespace = vars(sys.modules["__main__"])
-    if "-W" in options:
-        vars(warnings)["_processoptions"]([options["-W"]])
+    variables = {} if options.keys() & {"-E", "-I"} else dict(os.environ)
+    _configure(variables, [value for name, value in listed if name == "-W"])
+    is_path_safe = bool(options.keys() & {"-I", "-P"} or variables.get("PYTHONSAFEPATH"))
+
+    def start(argv: list[str], directory: str) -> None:
+        sys.argv = argv
+        if not is_path_safe:
+            sys.path.insert(0, directory)
+
     if "-V" in options or "--version" in options:
         print("Python", sys.version.split()[0])
     elif options.get("-m") == "pip":
         sys.exit(pip.main(operands))
     elif "-m" in options:
-        _start(["-m", *operands], os.getcwd())
+        start(["-m", *operands], os.getcwd())
         vars(runpy)["_run_module_as_main"](options["-m"])
     elif "-c" in options:
-        _start(["-c", *operands], "")
+        start(["-c", *operands], "")
         sources.append(options["-c"].encode(errors="replace"))
         exec(compile(dedent(options["-c"]), "<string>", "exec"), namespace)
     elif not operands or operands[0] == "-":
-        _start(operands or [""], "")
+        start(operands or [""], "")
         sources.append(sys.stdin.read().encode())
         exec(compile(sources[-1], "<stdin>", "exec"), namespace)
     elif os.path.isdir(operands[0]) or operands[0].endswith((".zip", ".pyz")):
-        _start(operands, os.path.abspath(operands[0]))
+        sys.argv = operands
+        sys.path.insert(0, os.path.abspath(operands[0]))
         vars(runpy)["_run_module_as_main"]("__main__", alter_argv=False)
     else:
         path = namespace["__file__"] = os.path.abspath(operands[0])
-        _start(operands, os.path.dirname(os.path.realpath(path)))
+        start(operands, os.path.dirname(os.path.realpath(path)))
         try:
             source = Path(path).read_bytes()
         except OSError as error:
@@ -228,6 +242,14 @@ def _execute(arguments: list[str], sources: list[bytes]) -> None:
         exec(compile(source, path, "exec"), namespace)
 
 
-def _start(arguments: list[str], directory: str) -> None:
-    sys.argv = arguments
-    sys.path.insert(0, directory)
+def _configure(variables: dict[str, str], warning_options: list[str]) -> None:
+    """Applies the environment variables that Python reads when it starts, and the options -W."""
+    if variables.get("PYTHONOPTIMIZE", "0") not in ("", "0"):
+        raise _usage_error("PYTHONOPTIMIZE is not supported in this sandbox")
+    sys.path[:0] = [os.path.abspath(path) for path in variables.get("PYTHONPATH", "").split(":") if path]
+    vars(warnings)["_processoptions"]([*filter(None, variables.get("PYTHONWARNINGS", "").split(",")), *warning_options])
+    encoding, _, errors = variables.get("PYTHONIOENCODING", "").partition(":")
+    if encoding or errors:
+        for name in STREAMS:
+            stream = vars(sys)[name]
+            stream.reconfigure(encoding=encoding or "utf-8", errors=stream.errors if name == "stderr" else errors or "strict")

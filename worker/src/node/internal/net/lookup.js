@@ -41,4 +41,7 @@ const resolveName = (hostname, family) => {
   return { address: isLocal ? LOOPBACK_V4 : PLACEHOLDER_V4, family: 4 };
 };
 
-module.exports = { resolveName, whileConnecting };
+/** Whether `resolveName` can return this address for a name of another host. @param {string} address */
+const isPlaceholder = (address) => address === PLACEHOLDER_V4 || address === PLACEHOLDER_V6 || address.startsWith("240.0.");
+
+module.exports = { isPlaceholder, resolveName, whileConnecting };

@@ -1,6 +1,6 @@
 // `run`: runs test files one after another, and streams their results.
 
-const { codes: { ERR_INVALID_ARG_TYPE, ERR_INVALID_ARG_VALUE } } = require("internal:errors");
+const { codes: { ERR_INVALID_ARG_TYPE, ERR_INVALID_ARG_VALUE }, unavailable } = require("internal:errors");
 const { importFile } = require("internal:modules/load");
 const { addressOf } = require("internal:modules/files");
 const records = require("internal:modules/records");
@@ -23,6 +23,7 @@ const { types } = require("node:util");
 
 /** Options that would silently give a wrong impression if they were ignored. */
 const UNSUPPORTED_OPTIONS = ["coverage", "watch", "globalSetupPath", "rerunFailuresFilePath"];
+const UNSUPPORTED_FLAGS = /^(?:-r|-C|--(?:require|import|(?:experimental-)?loader|conditions|env-file.*?|test-(?!update-snapshots)[^=]*))(?:=|$)/;
 
 /** Accepts regular expressions, and strings such as `name` or `/name/i`. @param {unknown} value @param {string} name */
 const parsePatterns = (value, name) => [value ?? []].flat().map((pattern) => {
@@ -54,6 +55,8 @@ const parseOptions = (options) => {
   validateString(cwd, "options.cwd");
   if (env !== undefined) validateObject(env, "options.env");
   validateStringArray(execArgv, "options.execArgv");
+  const flag = execArgv.find((word) => UNSUPPORTED_FLAGS.test(word));
+  if (flag !== undefined) throw unavailable(`The flag ${flag} in execArgv`, "use the options of run, or import the module in the test file");
   validateOneOf(isolation, "options.isolation", ["process", "none"]);
   validateBoolean(only, "options.only");
   if (setup !== undefined) validateFunction(setup, "options.setup");

@@ -8,10 +8,10 @@ use super::super::crypto::random;
 use super::callbacks::{FileOperation, call_file_operation};
 use super::file;
 use crate::address_space::clock;
+use crate::prelude::host::time_zone;
 
 /// The Unix epoch as a Julian day number, in milliseconds.
 const UNIX_EPOCH_MS: i64 = 210_866_760_000_000;
-const DAY_SECS: i64 = 86_400;
 
 /// Registers the VFS. SQLite calls this when it initializes.
 #[unsafe(no_mangle)]
@@ -108,8 +108,8 @@ unsafe extern "C" fn now(_: *mut sqlite3_vfs, answer: *mut i64) -> c_int {
     SQLITE_OK
 }
 
-/// Replaces `localtime_r` for SQLite, using UTC like `Date`. libc's version would open a file, and the sandbox would
-/// kill the run. SQLite passes only the years 1970 to 2037, in which every fourth year is a leap year.
+/// Replaces `localtime_r` for SQLite, using the zone of `Date`. libc's version would open a file, and the sandbox would
+/// kill the run.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn sqlite_local_time(
     time: *const libc::time_t,
@@ -117,22 +117,10 @@ unsafe extern "C" fn sqlite_local_time(
 ) -> *mut libc::tm {
     // SAFETY: SQLite passes a valid time and a zeroed output struct.
     let (time, parts) = unsafe { (*time, &mut *answer) };
-    let (mut days, secs) = (time / DAY_SECS, (time % DAY_SECS) as c_int);
-    let mut months = 70 * 12;
-    loop {
-        let length = match months % 12 {
-            1 if months / 12 % 4 == 0 => 29,
-            1 => 28,
-            3 | 5 | 8 | 10 => 30,
-            _ => 31,
-        };
-        if days < length {
-            break;
-        }
-        days -= length;
-        months += 1;
-    }
-    (parts.tm_year, parts.tm_mon, parts.tm_mday) = (months / 12, months % 12, days as c_int + 1);
-    (parts.tm_hour, parts.tm_min, parts.tm_sec) = (secs / 3600, secs / 60 % 60, secs % 60);
+    let Some([year, month, day, hour, minute, second]) = time_zone::local_time(time) else {
+        return std::ptr::null_mut();
+    };
+    (parts.tm_year, parts.tm_mon, parts.tm_mday) = (year - 1900, month, day);
+    (parts.tm_hour, parts.tm_min, parts.tm_sec) = (hour, minute, second);
     answer
 }

@@ -1,6 +1,6 @@
 // fetch. Each request that it takes is a call of its own, so each meets the operator's rules.
 
-const { defineGlobal, list, requireArguments } = internal.primordials;
+const { defineGlobal, globalThis, list, requireArguments } = internal.primordials;
 const { HttpCall, checkPort, fetchLocally, hasIntegrity, isAborted, isLedOn, streams } = internal;
 const { Body, reasonOf } = internal.bodies;
 const { join } = internal.bytes;
@@ -10,7 +10,11 @@ const { ResponseState, create } = internal.responses;
 
 // Parts of an address, in the order in which the host gives them.
 const PROTOCOL = 2;
+const HOSTNAME = 6;
 const PORT = 7;
+// Where `setGlobalDispatcher` of undici leaves its argument, from version 8 and before.
+const DISPATCHER = Symbol.for("undici.globalDispatcher.2");
+const OLD_DISPATCHER = Symbol.for("undici.globalDispatcher.1");
 
 /** The response to a call that was answered. @param {InstanceType<typeof HttpCall>} call */
 const responseOf = (call, request, signal) => {
@@ -77,9 +81,12 @@ const { fetch } = {
     const { integrity, signal } = request;
     checkAborted(request);
     const scheme = request.url[PROTOCOL];
-    const state = scheme === "http:" || scheme === "https:"
-      ? responseOf(await follow(request, signal, newCall), request, signal)
-      : fetchLocally(request);
+    const isRemote = scheme === "http:" || scheme === "https:";
+    const dispatcher = init?.dispatcher ?? globalThis[DISPATCHER] ?? globalThis[OLD_DISPATCHER];
+    if (isRemote && dispatcher) {
+      internal.modules.requireBuiltin("internal:net/outbound/options").checkDispatcher(dispatcher, request.url[HOSTNAME]);
+    }
+    const state = isRemote ? responseOf(await follow(request, signal, newCall), request, signal) : fetchLocally(request);
     if (integrity !== "") await checkIntegrity(state, integrity);
     return create(state);
   },

@@ -3,6 +3,7 @@
 
 const { ANY_V4, ANY_V6, isLocalhost, loopbackAddresses, socketAddress, toLocalAddress } = require("internal:net/addresses");
 const { Endpoint } = require("internal:net/endpoint");
+const { isPlaceholder } = require("internal:net/lookup");
 const ports = require("internal:net/ports");
 const { StreamHandle, currentRun, errno } = require("internal:net/stream_handle");
 
@@ -82,6 +83,12 @@ class TCP extends StreamHandle {
     // `localhost` has two addresses, but `dns.lookup` returns only one.
     const route = ports.findRoute(address, port) ?? (isLocalhost(hostname) ? ports.findRoute(hostname, port) : undefined);
     if (route !== undefined && socket.encrypted) return this.completeConnect(request, "EPROTO");
+    // The node resolves the name itself, so it would reach another server than the socket's own `lookup` has chosen.
+    const isChosenAddress = socket._host && hostname !== address && !isPlaceholder(address);
+    if (route === undefined && isChosenAddress && !(isLocalhost(hostname) && loopbackAddresses(address).length > 0)) {
+      this.fail(require("internal:errors").unavailable(`A lookup function that leads ${hostname} to ${address}`, "connect to that address"));
+      return 0;
+    }
     // Requests of `node:http` stay on the bridge, where the rules for paths and the secrets apply.
     const outboundName = route === undefined && !socket._httpMessage ? routing?.routeOf(hostname, port) : undefined;
     if (outboundName !== undefined) return this.#connectOutbound(request, outboundName, socketAddress(address, port));

@@ -1,0 +1,40 @@
+// The node makes the connections of HTTP clients, so it cannot obey their options. These functions refuse those that would
+// change whom a request reaches, or as whom. Options that only tune a connection, or weaken its checks, do no harm.
+
+const { unavailable } = require("internal:errors");
+
+/**
+ * @param {any} options those of `tls.connect`
+ * @param {string} hostname
+ * @returns {Error | undefined}
+ */
+const refusalOfTls = (options, hostname) => {
+  const { cert, pfx } = options.secureContext?.options ?? options;
+  if ([cert, pfx].flat().some(Boolean)) return unavailable("A TLS client certificate", "authenticate with a header");
+  const check = options.checkServerIdentity;
+  if (typeof check !== "function" || check === require("internal:net/tcp/certificates").checkServerIdentity) return undefined;
+  const refusal = unavailable("Checking the certificate of an HTTPS server in code", "remove checkServerIdentity; the node verifies it");
+  let isRead = false;
+  const certificate = new Proxy({}, { get: () => void (isRead = true) });
+  try {
+    return check(hostname, certificate) || isRead ? refusal : undefined;
+  } catch {
+    return refusal;
+  }
+};
+
+/** Throws unless `fetch` gives the same response without this dispatcher of undici. @param {any} dispatcher @param {string} hostname */
+const checkDispatcher = (dispatcher, hostname) => {
+  const remedy = "use the fetch of the package undici with it";
+  if (dispatcher.isMockActive) throw unavailable("A MockAgent for the global fetch", remedy);
+  if (/^_?(?:Socks5)?ProxyAgent\d*$/.test(dispatcher.constructor?.name)) {
+    throw unavailable("A proxy that the code chooses", "the operator can set HTTPS_PROXY for the node");
+  }
+  const key = Object.getOwnPropertySymbols(dispatcher).find((symbol) => symbol.description === "options");
+  const options = key === undefined ? {} : { ...dispatcher[key], ...dispatcher[key]?.connect };
+  if (options.socketPath) throw unavailable("A Unix socket for the global fetch", remedy);
+  const refusal = refusalOfTls(options, hostname);
+  if (refusal !== undefined) throw refusal;
+};
+
+module.exports = { checkDispatcher, refusalOfTls };

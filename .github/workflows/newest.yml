@@ -28,6 +28,9 @@ jobs:
           - name: packages
             fixtures: jobs package-managers bundlers
             suites: npm-jobs,npm-archives
+          - name: open-webui
+            fixtures: group:open-webui
+            suites: open-webui
     steps:
       - uses: actions/checkout@v5
         with:

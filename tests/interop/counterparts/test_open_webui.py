@@ -8,6 +8,7 @@ import re
 import shutil
 import unittest
 from contextlib import closing
+from importlib.metadata import version
 from urllib.parse import quote
 
 import httpx
@@ -24,7 +25,10 @@ from .counterpart_case import VENV_BIN, Server
 
 PAGE = "docs/open-webui.md"
 ORIGIN = "http://localhost:3000"
-TERMINAL = "/api/v1/terminals/mcp-v8"
+# The weekly workflow runs this suite with the newest release. Since 0.13.5, terminals are called machines.
+HAS_MACHINES = tuple(map(int, version("open-webui").split(".")[:3])) >= (0, 13, 5)
+PROXY = "/api/v1/machines" if HAS_MACHINES else "/api/v1/terminals"
+TERMINAL = f"{PROXY}/template:mcp-v8:chat" if HAS_MACHINES else f"{PROXY}/mcp-v8"
 SCREENSHOTS = CACHE_ROOT / "open-webui-screenshots"
 SECRET_KEY = "a-made-up-secret-of-more-than-32-bytes"
 PASSWORD = "a-made-up-Password-1"
@@ -89,6 +93,9 @@ class OpenWebUiTests(unittest.TestCase):
         cls.ana, cls.ben = (Person(cls.admin.post("/api/v1/auths/add", account(name))) for name in ("ana", "ben"))
         for person in cls.admin, cls.ana, cls.ben:
             cls.addClassCleanup(person.http.close)
+        if HAS_MACHINES:
+            path, body = re.search(r"3000(\S+).*-d '(.*)'", code_block(PAGE, containing="/templates/"), re.DOTALL).groups()
+            cls.admin.post(path, json.loads(body))
         chromium = cls.enterClassContext(sync_playwright()).chromium
         cls.browser = cls.enterClassContext(closing(chromium.launch(executable_path=shutil.which("chromium"), args=["--disable-gpu"])))
         expect.set_options(timeout=TIMEOUT_SECS * 1000)
@@ -98,7 +105,7 @@ class OpenWebUiTests(unittest.TestCase):
         context = self.enterContext(closing(self.browser.new_context(viewport={"width": 1400, "height": 1300}, locale="en-US")))
         context.set_default_timeout(TIMEOUT_SECS * 1000)
         page = context.new_page()
-        self.addCleanup(lambda: self.screenshot(page, f"last-{person.email}"))
+        self.addCleanup(lambda: page.is_closed() or self.screenshot(page, f"last-{person.email}"))
         page.goto(f"{ORIGIN}/auth")
         page.locator("input[type=email]").fill(person.email)
         page.locator("input[type=password]").fill(PASSWORD)
@@ -108,9 +115,14 @@ class OpenWebUiTests(unittest.TestCase):
 
     def open_interpreter(self, person):
         page = self.sign_in(person)
-        page.locator("#message-input-container").get_by_role("button", name="Terminal").last.click()
+        page.locator("#message-input-container").get_by_role("button", name="Machine" if HAS_MACHINES else "Terminal").last.click()
         page.get_by_text("Code interpreter", exact=True).click()
         return page
+
+    def set_connections(self, connections):
+        """This is how an existing installation gets the connection."""
+        path = "/api/v1/configs/machines" if HAS_MACHINES else "/api/v1/configs/terminal_servers"
+        self.admin.post(path, {"TERMINAL_SERVER_CONNECTIONS": connections})
 
     def screenshot(self, page, name):
         page.screenshot(path=SCREENSHOTS / f"{name}.png")
@@ -183,15 +195,29 @@ class OpenWebUiTests(unittest.TestCase):
 
         view = f"{TERMINAL}/chats/{chat_id}/files/view?path=sales.csv"
         self.assertEqual(self.ana.http.get(view).content, SALES)
-        forged = {"X-User-Id": self.ana.id, "X-Terminal-Context-Id": f"chat:{chat_id}", "X-Session-Id": chat_id}
-        self.assertEqual(self.ben.http.get(view, headers=forged).status_code, 404)
+        forged = {"X-User-Id": self.ana.id, "X-Terminal-Context-Id": f"chat:{chat_id}", "X-Terminal-Chat-Id": chat_id, "X-Session-Id": chat_id}
+        self.assertEqual(self.ben.http.get(view, headers=forged).status_code, 403 if HAS_MACHINES else 404)
+        # Newer releases refuse another person's chat themselves.
+        refusals = (400, 403, 404) if HAS_MACHINES else (400, 404)
         for step in "", "/%2e%2e", "/%252e%252e", "/files/%2e%2e/%2e%2e", "/..;", "/js", "/%2e%2e%2f", "/.%09.":
             for target in "/api/sessions", f"{session}/files/sales.csv":
-                self.assertIn(self.ben.http.get(TERMINAL + step + target, headers=forged).status_code, (400, 404), step + target)
+                self.assertIn(self.ben.http.get(TERMINAL + step + target, headers=forged).status_code, refusals, step + target)
+
+    def test_each_chat_has_its_session_in_both_kinds_of_connection(self):
+        [orchestrator] = json.loads(self.connections)
+        self.addCleanup(self.set_connections, [orchestrator])
+        count = Call("run_js", {"code": "globalThis.count = (globalThis.count ?? 0) + 1"})
+        for connection in orchestrator, orchestrator | {"server_type": "terminal"}:
+            self.set_connections([connection])
+            for chat in 1, 2:
+                page = self.open_interpreter(self.ben)
+                for expected in 1, 2:
+                    result = self.ask(page, f"Count to {expected} in {connection['server_type']} {chat}.", lambda _: count)
+                    self.assertEqual(reply_text(result), f"Result:\n{expected}")
+                page.close()
 
     def test_a_served_page_runs_no_script(self):
-        # This is how an existing installation gets the connection.
-        self.admin.post("/api/v1/configs/terminal_servers", {"TERMINAL_SERVER_CONNECTIONS": json.loads(self.connections)})
+        self.set_connections(json.loads(self.connections))
         page = self.open_interpreter(self.ana)
         html = "<p>static</p><script>document.body.textContent = localStorage.token</script>"
         self.ask(
@@ -201,7 +227,7 @@ class OpenWebUiTests(unittest.TestCase):
             lambda _: Call("read_file", {"path": "site/page.html"}),
             lambda result: Call("display_file", {"path": json.loads(result)["path"]}),
         )
-        expect(page.frame_locator("iframe[src*='/files/serve/']").get_by_text("static")).to_be_visible()
+        expect(page.frame_locator("iframe[src$='/workspace/site/page.html']").get_by_text("static")).to_be_visible()
         self.screenshot(page, "4-file-pane")
         page.goto(f"{ORIGIN}{TERMINAL}/chats/{page.url.rpartition('/c/')[2]}/files/serve/workspace/site/page.html")
         self.assertEqual(page.evaluate("[document.body.innerText.trim(), origin]"), ["static", "null"])

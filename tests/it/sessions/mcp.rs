@@ -202,7 +202,7 @@ async fn returns_images_and_serves_files_as_resources() {
         .await
     };
     let png = "iVBORw0KGgo=";
-    run(&format!("const fs = require('fs'); fs.writeFileSync('c d.png', '{png}', 'base64'); fs.writeFileSync('e.txt', 'text')")).await;
+    run(&format!("const fs = require('fs'); fs.writeFileSync('c d.png', '{png}', 'base64'); fs.writeFileSync('e.txt', 'text'); fs.writeFileSync('f.csv', 'nom;état', 'latin1')")).await;
     for code in [
         "fs.readFileSync('c d.png')",
         "new Blob([fs.readFileSync('c d.png')])",
@@ -219,10 +219,14 @@ async fn returns_images_and_serves_files_as_resources() {
         let params = json!({"uri": format!("workspace://a%2Fb/{path}")});
         let body = json!({"jsonrpc": "2.0", "id": 1, "method": "resources/read", "params": params});
         let reply = post(&node).body(body.to_string()).send().await;
-        result(reply.expect("a response")).await["contents"][0].clone()
+        result(reply.expect("a response")).await["contents"].clone()
     };
-    assert_eq!(read("c%20d.png").await["blob"], png);
-    assert_eq!(read("e.txt").await["text"], "text");
-    assert!(read("").await["text"].to_string().contains("e.txt"));
+    assert_eq!(read("c%20d.png").await[0]["blob"], png);
+    assert_eq!(read("e.txt").await[0]["text"], "text");
+    let legacy = read("f.csv").await;
+    assert_eq!(legacy[0]["blob"], "bm9tO+l0YXQ=");
+    let shown = "[The file is not UTF-8. It was read as windows-1252, which is a guess.]\nnom;état";
+    assert_eq!(legacy[1]["text"], shown);
+    assert!(read("").await[0]["text"].to_string().contains("e.txt"));
     assert_eq!(read("missing").await, Value::Null);
 }

@@ -74,6 +74,19 @@ class ConsoleTest(unittest.TestCase):
     def click(self, name, within=None):
         (within or self.page).get_by_role("button", name=name, exact=True).click()
 
+    def slow_double_click(self, name, between):
+        """The second click comes after the first one's action, and must send no request."""
+        self.click(name)
+        between()
+        self.page.evaluate("""() => {
+            const send = fetch;
+            globalThis.writes = 0;
+            globalThis.fetch = (url, options) => { writes += options.method !== "GET"; return send(url, options); };
+        }""")
+        self.page.mouse.down(click_count=2)
+        self.page.mouse.up(click_count=2)
+        self.assertEqual(self.page.evaluate("writes"), 0)
+
     def confirm(self, name):
         self.click(name, self.page.get_by_role("dialog"))
         expect(self.page.get_by_role("dialog")).to_have_count(0)

@@ -7,9 +7,10 @@ import { tmpdir } from "node:os";
 import { test } from "node:test";
 import { inspect } from "node:util";
 import { parsePrinted, restoreLostValues } from "../../../console/lib/console-text.js";
-import { parseCsv } from "../../../console/lib/csv.js";
+import { parseCsv, readTable } from "../../../console/lib/csv.js";
 import { parseDiff, patchLines } from "../../../console/lib/diff.js";
 import { tokenize } from "../../../console/lib/highlight.js";
+import { parseJson } from "../../../console/lib/json.js";
 import { alternativeNodes } from "../../../console/lib/nodes.js";
 import { EventParser } from "../../../console/lib/stream.js";
 import { stripEscapes } from "../../../console/lib/terminal-text.js";
@@ -53,6 +54,42 @@ test("CSV round-trips and respects the row limit", () => {
     const csv = rows.map((row) => row.map(quote).join(",")).join(ending) + text([ending], 2);
     const limit = 1 + below(6);
     assert.deepEqual(parseCsv(csv, ",", limit), rows.slice(0, limit), JSON.stringify(csv));
+  }
+});
+
+test("a table keeps its values, whatever separates them and stands above them", () => {
+  const titles = ["Stadt", "Größe", "Umsatz €"];
+  const rows = [["Köln", "12,5", "1.234,56"], ["Bonn; Beuel", "7,25", "a|b"], ["Ulm", "", "3,5"]];
+  for (const separator of ",;\t|") {
+    const line = (row) => row.map((field) => (field.includes(separator) ? `"${field}"` : field)).join(separator);
+    for (const above of [[], ["Umsatz 2026", ""], [`Bericht${separator.repeat(2)}`], [`sep=${separator}`]]) {
+      for (const ending of ["\n", "\r\n", "\r"]) {
+        const csv = [...above, ...[titles, ...rows].map(line), "", ""].join(ending);
+        const table = readTable(csv, { rowsMax: 9, isCut: false });
+        assert.deepEqual([table.separator, table.titles, table.rows], [separator, titles, rows], JSON.stringify(csv));
+      }
+    }
+  }
+  const cells = (csv, isCut = false) => {
+    const { preamble, titles, rows } = readTable(csv, { rowsMax: 9, isCut });
+    return [...preamble, titles, ...rows];
+  };
+  assert.deepEqual(cells("Preis\n12,5\n\n13,5\n"), [["Preis"], ["12,5"], [""], ["13,5"]]);
+  assert.deepEqual(cells("Report\na,a\n1,2\n3,4,5"), ["Report", ["a", "a", ""], ["1", "2"], ["3", "4", "5"]]);
+  assert.deepEqual(cells(",amount\n2025,1\n2024,12", true), [["", "amount"], ["2025", "1"]]);
+  assert.deepEqual(cells("\n"), [[]]);
+});
+
+test("JSON keeps the order of its keys", () => {
+  const generate = (depth) => {
+    const keys = [...new Set(list(below(5), () => text([..."012a", '":', "\\", "__proto__"], 3)))];
+    const value = () => (depth && below(2) ? generate(depth - 1) : JSON.stringify([text([..."1\\", '":'], 5), below(9)]));
+    return `{${keys.map((key) => `${JSON.stringify(key)}:${value()}`)}}`;
+  };
+  for (let i = 0; i < CASES; i++) {
+    const json = generate(2);
+    assert.equal(JSON.stringify(parseJson(json)), json);
+    assert.equal(JSON.stringify(restoreLostValues(parseJson(json), parsePrinted(inspect(JSON.parse(json))))), json);
   }
 });
 

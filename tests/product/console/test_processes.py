@@ -32,7 +32,9 @@ class ProcessesTest(ConsoleTest):
         expect(section).to_be_hidden()
 
         # The port opens after the run has ended.
-        self.bash(node, "(sleep 1; exec python3 -m http.server 8000) &")
+        page.get_by_label("Language").select_option("Bash")
+        page.get_by_label("Keep processes").check()
+        self.run_code("(sleep 1; exec python3 -m http.server 8000) &")
         expect(section).to_contain_text("port 8000")
         expect(section.locator(".process-name")).to_have_text("python3")
         expect(section.locator("code")).to_have_text(f"mcp-v8 session forward 'Ada'\\''s app' 8000 --url {node.url}")

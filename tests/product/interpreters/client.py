@@ -68,8 +68,9 @@ class Client:
         return self.call("POST", "/api/exec", {"code": code, **fields})
 
 
-def form(*files: tuple[str, bytes], field: str = "file") -> bytes:
-    heading = f'--{BOUNDARY}\r\nContent-Disposition: form-data; name="{field}"; filename="{{}}"\r\n\r\n'
+def form(*files: tuple[str, bytes], field: str = "file", kind: str | None = None) -> bytes:
+    heading = f'--{BOUNDARY}\r\nContent-Disposition: form-data; name="{field}"; filename="{{}}"\r\n'
+    heading += f"Content-Type: {kind}\r\n\r\n" if kind else "\r\n"
     return b"".join(heading.format(name).encode() + content + b"\r\n" for name, content in files) + f"--{BOUNDARY}--\r\n".encode()
 
 

@@ -107,6 +107,74 @@ def test_only_the_model_gets_a_shortened_text(chat):
     assert chat.call("GET", "/files/excerpt", path="long.txt", start_line=2, end_line=3)["content"] == "line 2\r\nline 3\r\n"
 
 
+def upload(chat, name, content, kind=None):
+    return chat.call("POST", "/files/upload", form((name, content), kind=kind), FORM, directory="/workspace")
+
+
+@pytest.mark.parametrize(
+    ("text", "codec", "charset", "is_guessed"),
+    [
+        ("nom;état\r\nZoé;12 €\r\n", "cp1252", "windows-1252", True),
+        ("名前,都市\r\nさくら,東京\r\n", "cp932", "Shift_JIS", True),
+        ("id;nom\r\n" * 20_000 + "1;Zoé a déjà payé\r\n", "cp1252", "windows-1252", True),
+        ("nom\tétat\r\n", "utf-16", "UTF-16LE", False),
+        ("nom;état\r\n", "utf-8-sig", "utf-8", False),
+    ],
+    ids=["western", "japanese", "late-accent", "utf-16", "marked"],
+)
+def test_text_is_read_and_saved_in_its_encoding(chat, text, codec, charset, is_guessed):
+    upload(chat, "a.csv", text.encode(codec))
+    assert chat.call("GET", "/files/read", path="a.csv")["content"] == text
+    excerpt = chat.call("GET", "/files/excerpt", path="a.csv", start_line=text.count("\n"))
+    assert excerpt["content"] == text.splitlines(keepends=True)[-1]
+    assert (f"{charset}, which is a guess" in excerpt.get("note", "")) == is_guessed
+    view = chat.send("GET", "/files/view", path="a.csv")
+    assert (view.headers["Content-Type"], view.content) == (f"text/csv; charset={charset}", text.encode(codec))
+    # The editor uploads its text as text/plain.
+    upload(chat, "a.csv", f"{text}end".encode(), "text/plain")
+    assert chat.send("GET", "/files/view", path="a.csv").content == f"{text}end".encode(codec)
+    upload(chat, "a.csv", f"{text}😀".encode(), "text/plain")
+    assert chat.call("GET", "/files/read", path="a.csv")["content"] == f"{text}😀"
+
+
+def test_an_upload_keeps_its_bytes(chat):
+    for name, kind in ("a.csv", "text/csv"), ("a.txt", "text/plain"), ("new.csv", "text/plain"):
+        if name != "new.csv":
+            upload(chat, name, "Zoé a payé".encode("cp1252"), kind)
+        upload(chat, name, "Zoé a payé".encode(), kind)
+        assert chat.send("GET", "/files/view", path=name).content == "Zoé a payé".encode()
+
+
+def test_each_protocol_gives_each_chat_its_session(api):
+    person = api.chat(unique(), None)
+    [template] = person.call("GET", "/api/v1/terminals/templates")
+    assert template["data"]["scope"] == "chat"
+    assert person.call("GET", f"/api/v1/terminals/templates/{template['id']}") == template
+
+    def protocols(chat_id):
+        # An orchestrator gets a sub-agent's own id in X-Session-Id, and its parent's in the other header.
+        yield person.with_headers(("X-Terminal-Context-Id", f"chat:{chat_id}"), ("X-Session-Id", "other"))
+        yield person.with_headers(("X-Terminal-Chat-Id", chat_id), ("X-Session-Id", "other"))
+        yield person.with_headers(("X-Session-Id", chat_id))
+
+    for chat_id in "ab":
+        counts = [run_js(chat, "globalThis.count = (globalThis.count ?? 0) + 1")["text"] for chat in protocols(chat_id)]
+        assert counts == ["Result:\n1", "Result:\n2", "Result:\n3"]
+    assert person.send("POST", "/files/upload", form(("a", b"1")), FORM).problem == (400, "invalid_request")
+    assert person.send("GET", "/files/list", headers=[("X-Session-Id", "")]).problem == (400, "invalid_request")
+
+
+def test_advice_names_no_argument_that_the_tools_lack(chat):
+    background = chat.call("POST", "/run/command", {"command": "sleep 600 &"})["text"]
+    assert "Start a server and its client in one command" in background
+    large = run_js(chat, "new File([new Uint8Array(2 << 20)], 'large.bin')")["text"]
+    assert "write it to a file instead" in large
+    overflow = run_js(chat, "new ArrayBuffer(2 ** 32)")["text"]
+    assert "ask an operator" in overflow
+    for advice in "keep_processes", "return_files", "raise `":
+        assert advice not in background + large + overflow
+
+
 def test_reading_creates_no_session(api, admin):
     user = unique()
     chat = api.chat(user, "chat:1")
@@ -122,7 +190,7 @@ def test_reading_creates_no_session(api, admin):
 
 
 def test_bad_input_changes_nothing(api, chat):
-    chat.call("POST", "/files/upload", form(("latin.txt", b"M\xfcller")), FORM, directory="/workspace")
+    chat.call("POST", "/files/upload", form(("latin.txt", b"\xef\xbb\xbfM\xfcller")), FORM, directory="/workspace")
     invalid = (400, "invalid_request")
     assert chat.send("GET", "/files/read", path="latin.txt").problem == (415, "unsupported_media_type")
     assert chat.send("GET", "/files/list", directory="latin.txt").problem == (409, "file_conflict")
@@ -188,7 +256,9 @@ def test_nobody_reaches_another_chat(api):
     session = f"open-webui/{ana}/chat:1"
     others = [(ben, "chat:1"), (ben, None), (ana, "chat:2"), (ana, None), (f"{ana}/chat:1", None), (ben, f"../{ana}/chat:1")]
     for user, context in others:
-        other = api.chat(user, context).with_headers(("X-Session-Id", "1"), ("X-MCP-Session-Id", session))
+        other = api.chat(user, context).with_headers(("X-MCP-Session-Id", session))
+        if (user, context) != (ana, None):
+            other = other.with_headers(("X-Session-Id", "1"), ("X-Terminal-Chat-Id", "1"))
         reply = other.call("POST", "/run/js", {"code": "[typeof secret]", "session": session}, session=session)
         assert reply["text"] == 'Result:\n["undefined"]'
         assert names(other) == []

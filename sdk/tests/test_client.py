@@ -47,11 +47,12 @@ def test_chart_and_reply_for_a_model(js):
         assert [image.data for image in run.model_reply.images] == [run.png]
 
 
-def test_lossy_result_has_a_warning(js):
-    code = "({rows: [Promise.resolve(1)]})"
-    assert "rows[0]" in js.run(code).warnings[0]
+def test_a_result_is_complete_or_absent(js):
+    assert js.start_task("({totals: new Map([['a', 1]])})").result(WAIT_SECS) == {"totals": {"a": 1}}
+    with pytest.raises(mcp_v8.Error, match="no JSON form"):
+        js.start_task("({rows: [Promise.resolve(1)]})").result(WAIT_SECS)
     with pytest.warns(mcp_v8.RunWarning, match=r"rows\[0\]"):
-        assert js.start_task(code).result(WAIT_SECS) == {"rows": [{}]}
+        assert js.start_task("({rows: [NaN]})").result(WAIT_SECS) == {"rows": [None]}
 
 
 def test_command(js):

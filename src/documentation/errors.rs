@@ -96,7 +96,7 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::Timeout => {
             "Raise `timeout_ms`; use a [task](tasks.md) for work that outlasts a connection."
         }
-        ErrorCode::ResultTooLarge => "Raise `result_bytes`, or return a smaller value.",
+        ErrorCode::ResultTooLarge => "Raise `result_bytes`, or download the file from a session.",
         ErrorCode::ResultUnrenderable => {
             "Return a simpler value: one of its getters or `toJSON` methods throws."
         }

@@ -1,7 +1,7 @@
-//! Large integers and lone surrogates in users' JSON. The tests handle JSON as text, so that they round nothing.
+//! Large integers, lone surrogates and collections in users' JSON. The tests handle JSON as text, so that they round nothing.
 
 use reqwest::{Client, Method};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::support::{Node, program, run, wait_until};
 
@@ -128,4 +128,69 @@ async fn console_keeps_digits_with_and_without_raw_json() {
     let lines: Vec<_> = output.out.lines().collect();
     assert_eq!(lines[0], SENT.replace("3.10", "3.1"));
     assert_eq!(lines[1].replace('"', ""), lines[0].replace('"', ""));
+}
+
+#[tokio::test]
+async fn a_result_is_complete_or_only_text() {
+    let node = Node::start(&[]).await;
+    let exec = async |code: &str| node.exec(json!({"code": code})).await.1;
+    for (code, expected) in [
+        (
+            "({totals: new Map([['a', 1]])})",
+            json!({"totals": {"a": 1}}),
+        ),
+        (
+            "new Set([new Map([['__proto__', new Set('ab')]])])",
+            json!([{"__proto__": ["a", "b"]}]),
+        ),
+        (
+            "const set = new Set([1]); [set, new Proxy(set, {})]",
+            json!([[1], [1]]),
+        ),
+        (
+            "[require('vm').runInNewContext('({a: new Set([1])})')]",
+            json!([{"a": [1]}]),
+        ),
+        (
+            "[new (class {})(), new URL('a:b'), Object(1), undefined, {a: undefined}]",
+            json!([{}, "a:b", 1, null, {}]),
+        ),
+    ] {
+        let reply = exec(code).await;
+        assert_eq!(reply["result"], expected, "{reply}");
+        assert_eq!(reply["warnings"], Value::Null, "{reply}");
+    }
+    for value in [
+        "new Map([[1, 2]])",
+        "Promise.resolve(1)",
+        "new Error('a')",
+        "/a/",
+        "1n",
+        "() => 1",
+        "Symbol()",
+        "new Date(NaN)",
+        "new Uint8Array(1)",
+        "new Headers({a: 'b'})",
+        "[1].values()",
+        "new (class { #a = 1; get a() { return this.#a } })()",
+    ] {
+        let reply = exec(&format!("({{rows: new Set([{{a: {value}}}])}})")).await;
+        assert_eq!(reply["status"], "completed", "{reply}");
+        assert_eq!(reply.get("result"), None, "{reply}");
+        assert!(
+            reply["warnings"]
+                .to_string()
+                .contains("result.rows[0].a is"),
+            "{reply}"
+        );
+    }
+    let reply = exec("[1, NaN]").await;
+    assert_eq!(reply["result"], json!([1, null]), "{reply}");
+    assert!(
+        reply["warnings"].to_string().contains("result[1] (NaN)"),
+        "{reply}"
+    );
+    let cycle = exec("const map = new Map(); map.set('a', map)").await;
+    assert_eq!(cycle.get("result"), None, "{cycle}");
+    assert_eq!(cycle["result_truncated"], false, "{cycle}");
 }

@@ -29,8 +29,8 @@ macro_rules! field_group {
                 #[schema(value_type = BTreeMap<String, FileContents>)]
             }
             return_files [Vec<FilePath>] {
-                /// Files and directories to return in `files` after the run; `.` returns all. Their total size is limited by
-                /// `result_bytes`.
+                /// Files and directories to return in `files` after the run; `.` returns all. The run fails if one is missing,
+                /// or if together they exceed `result_bytes`.
                 #[serde(default, skip_serializing_if = "Vec::is_empty")]
                 #[schemars(with = "Vec<String>")]
                 #[schema(value_type = Vec<String>)]

@@ -17,16 +17,24 @@ from .package_case import HERE, MIB, PinnedClient, TestCase, package_node
 GZIPPED = gzip.compress(b"stored")
 AWS = 'endpoint: input, region: "us-east-1", credentials: { accessKeyId: "a", secretAccessKey: "b" }'
 ASK_OPENAI = '(await new (require("openai"))({ baseURL: input, apiKey: "a" }).models.retrieve("m")).id'
-ID_GENERATORS = {
-    "nanoid": 'require("nanoid").nanoid',
-    "uuid": 'require("npm:uuid@8.3.2").v4',
-    "bson": '() => new (require("bson").ObjectId)().toString().slice(8)',
-    "hyperid": 'require("hyperid")()',
-    "hexoid": 'require("hexoid").hexoid()',
-    "uid": 'require("uid").uid',
-    "@lukeed/uuid": 'require("@lukeed/uuid").v4',
-    "@faker-js/faker": 'require("@faker-js/faker/locale/en").faker.string.uuid',
-}
+# Each expression makes a generator. The parts of an id that depend on the time are cut off.
+OBJECT_ID = '() => new (require("%s").ObjectId)().toString().slice(8)'
+ID_GENERATORS = [
+    *(f'(await import("{name}")).nanoid' for name in ("nanoid", "npm:nanoid@5.1.16", "npm:nanoid@4.0.2", "nanoid/non-secure")),
+    'require("nanoid").customAlphabet("abcdefghij", 20)',
+    'require("npm:nanoid@3.3.20").nanoid',
+    *(f'require("{name}").v4' for name in ("uuid", "npm:uuid@8.3.2", "@lukeed/uuid", "@lukeed/uuid/secure")),
+    *(f'() => require("{name}").v1().slice(-12)' for name in ("uuid", "npm:uuid@8.3.2")),
+    '() => require("npm:uuid@11.1.1").v7().slice(-10)',
+    *(OBJECT_ID % name for name in ("bson", "npm:bson@6.10.4", "npm:bson@4.7.2", "npm:bson@1.1.6")),
+    '() => require("npm:bson-objectid@2.0.4")().toString().slice(8)',
+    'require("npm:uuidv7@1.0.2").uuidv4',
+    'require("hyperid")()',
+    'require("hexoid").hexoid()',
+    'require("npm:hexoid@1.0.0")()',
+    *(f'require("{name}").uid' for name in ("uid", "uid/secure")),
+    *(f'require("{name}/locale/en").faker.string.uuid' for name in ("@faker-js/faker", "npm:@faker-js/faker@8.4.1")),
+]
 
 
 class Api(http.server.BaseHTTPRequestHandler):
@@ -140,16 +148,32 @@ class PackageTests(TestCase):
                 error = self.client.error(f"await {use}", session="tcp", timeout_ms=10_000)
                 self.assertRegex(explanation(error), f"raw TCP.*--allow-net tcp://127.0.0.1:{self.port}")
 
-    def test_fork_warns_exactly_when_ids_repeat(self):
-        unique = ['require("uuid").v4', 'require("nanoid/non-secure").nanoid']
-        for number, (name, generator) in enumerate([*ID_GENERATORS.items(), *((None, generator) for generator in unique)]):
+    def next_of_source_and_fork(self, name, setup):
+        self.result(f"{setup}; for (let i = 0; i < 5; i++) next()", session=name)
+        self.assertNotIn("warnings", self.client.call("/api/sessions", {"name": f"{name}-fork", "from": name}))
+        return [self.result("[next(), next(), next()]", session=session) for session in (name, f"{name}-fork")]
+
+    def test_forks_generate_different_ids(self):
+        for number, generator in enumerate(ID_GENERATORS):
             with self.subTest(generator):
-                source, fork = f"ids-{number}", f"fork-{number}"
-                self.result(f"const next = {generator}; for (let i = 0; i < 5; i++) next()", session=source)
-                self.client.upload(source, "later", b"")
-                warnings = self.client.call("/api/sessions", {"name": fork, "from": source}).get("warnings", [])
-                self.assertEqual(self.result("next()", session=source) == self.result("next()", session=fork), name is not None)
-                self.assertEqual([name in warning for warning in warnings], [True] if name else [])
+                source, fork = self.next_of_source_and_fork(f"ids-{number}", f"const next = {generator}")
+                self.assertEqual(set(source) & set(fork), set())
+
+    def test_a_seeded_faker_keeps_its_sequence(self):
+        setup = 'const { faker } = require("@faker-js/faker/locale/en"); faker.seed(1); const next = faker.string.uuid'
+        expected = self.result(f"{setup}; Array.from({{ length: 8 }}, () => next()).slice(5)")
+        self.assertEqual(self.next_of_source_and_fork("seeded", setup), [expected, expected])
+
+    def test_fetch_refuses_dispatchers_that_it_cannot_obey(self):
+        setup = 'const { Agent, MockAgent, ProxyAgent, setGlobalDispatcher } = require("npm:undici@7.16.0");'
+        for code in [
+            "setGlobalDispatcher(new MockAgent()); await fetch(input)",
+            "await fetch(input, { dispatcher: new ProxyAgent(input) })",
+            'await fetch(input, { dispatcher: new Agent({ connect: { cert: "a", key: "b" } }) })',
+        ]:
+            self.assertIn("not available in this sandbox", self.client.error(setup + code, input=self.url)["message"])
+        code = "await (await fetch(input, { dispatcher: new Agent({ headersTimeout: 9000 }) })).json()"
+        self.assertEqual(self.result(setup + code, input=self.url), {"id": "m"})
 
     def check_alternative(self, _name, case):
         for code in case["refused"]:

@@ -186,7 +186,7 @@ async fn a_returned_file_hides_no_other_in_silence() {
             .await;
         assert_eq!(reply["files"], json!({"a.csv": contents}));
         assert_eq!(
-            reply["warnings"].to_string().contains("a different File"),
+            reply["error"]["code"] == "file_conflict",
             is_hidden,
             "{reply}"
         );

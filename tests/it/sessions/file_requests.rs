@@ -27,10 +27,12 @@ async fn run_accepts_and_returns_files() {
         for _ in 0..2 {
             let (_, reply) = node.exec(request.clone()).await;
             assert_eq!(reply["files"], expected, "{reply}");
-            assert!(
-                reply["warnings"].to_string().contains("2000000 bytes"),
-                "{reply}"
-            );
+            assert_eq!(reply["status"], "failed", "{reply}");
+            assert_eq!(reply["error"]["code"], "result_too_large", "{reply}");
+        }
+        for (code, error_code) in [("1", "file_not_found"), ("throw 1", "script_error")] {
+            let missing = json!({"code": code, "return_files": ["missing"], "session": session});
+            assert_eq!(node.exec(missing).await.1["error"]["code"], error_code);
         }
         request["files"]["other"] = "".into();
         assert_eq!(node.exec(request).await.1["code"], "idempotency_conflict");

@@ -74,8 +74,7 @@ async fn text_is_compact_and_structured_content_is_unchanged() {
         ),
         (
             "({a: undefined, b: new Set([1])})",
-            "{ a: undefined, b: Set(1) { 1 } }\n\n\
-             Warning: `result` is JSON, which loses the data of result.b (Set); convert such values to plain data",
+            "{ a: undefined, b: Set(1) { 1 } }",
         ),
     ] {
         let reply = run_js(&node, json!({"code": code})).await;
@@ -142,9 +141,10 @@ async fn returned_file_becomes_a_link() {
     )
     .await;
     assert!(
-        text(&large).contains("2000000 bytes exceed `result_bytes`"),
+        text(&large).contains("2000000 bytes of the File \"a.bin\" exceed `result_bytes`"),
         "{large}"
     );
+    assert_eq!(large["isError"], true);
     assert_eq!(large["content"][1], Value::Null);
 }
 
@@ -181,6 +181,7 @@ async fn run_js_accepts_and_returns_files() {
     )
     .await;
     assert_eq!(download(&reply).await.content_length(), Some(2_000_000));
+    assert_eq!(reply["structuredContent"]["status"], "completed");
 }
 
 #[tokio::test]

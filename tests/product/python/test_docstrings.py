@@ -15,7 +15,7 @@ KNOWN_DIFFERENCES = {
     # An unspecified order, and the rounding errors of an ill-conditioned matrix.
     *("ndarray.partition", "numpy.argpartition", "numpy.partition", "numpy.linalg.inv"),
     # WebAssembly has no floating-point exceptions.
-    "numpy.errstate",
+    *("numpy.errstate", "numpy.geterr", "numpy.geterrcall", "numpy.seterr", "numpy.seterrcall"),
 }
 
 

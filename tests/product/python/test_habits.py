@@ -114,6 +114,19 @@ class Scripts(HabitTest):
             self.assertEqual(self.result(f"python({start}, '-c', input='in')"), [3, "1 ['-c'] in __main__\n", "b\n"])
         self.assertEqual(self.result("import counter; counter.n, os.getcwd(), open('out').read()"), [10, "/workspace", "kept"])
 
+    def test_start_up_options_are_obeyed(self):
+        paths = "import sys; print([path for path in sys.path if not path.startswith('/lib/')])"
+        for variables, arguments, status, output in [
+            ({"PYTHONPATH": "lib"}, ["-c", paths], 0, "['', '/workspace/lib']\n"),
+            ({"PYTHONPATH": "lib"}, ["-P", "-c", paths], 0, "['/workspace/lib']\n"),
+            ({"PYTHONPATH": "lib"}, ["-I", "-c", paths], 0, "[]\n"),
+            ({"PYTHONWARNINGS": "error"}, ["-c", "import warnings; warnings.warn('a')"], 1, ""),
+            ({"PYTHONIOENCODING": "ascii:replace"}, ["-c", "print('é')"], 0, "?\n"),
+            ({"PYTHONOPTIMIZE": "1"}, ["-c", "print(__debug__)"], 2, ""),
+        ]:
+            outcome = self.result("python(*input[1], env=input[0])", input=[variables, arguments])
+            self.assertEqual(outcome[:2], [status, output], outcome)
+
     def test_an_immediate_exit_runs_no_handler(self):
         script = "import os\ntry:\n    os._exit(4)\nexcept:\n    print('except')\nfinally:\n    print('finally')\nprint('end')"
         for _ in range(2):
@@ -128,6 +141,8 @@ class Scripts(HabitTest):
             (["-m", "missing"], 1, "No module named missing"),
             (["missing.py"], 2, "can't open file"),
             (["--wrong"], 2, "--wrong"),
+            (["-X", "dev", "-c", "1"], 2, "-X dev"),
+            (["-W", "error", "-W", "ignore::FutureWarning", "-c", "import warnings; warnings.warn('a')"], 1, "UserWarning"),
         ]:
             reply = self.cell("done = python(*input); print('after'); done", input=arguments)
             self.assertEqual((reply["result"][0], reply["output"]), (status, "after\n"), reply)

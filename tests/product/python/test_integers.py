@@ -88,6 +88,16 @@ class Integers(PythonTest):
         outcomes = self.evaluate([f"{setup}\nresult = {expression}" for expression in expressions])
         self.assertEqual({code: outcome for code, outcome in zip(expressions, outcomes, strict=True) if outcome != "!OverflowError"}, {})
 
+    def test_error_modes_that_cannot_work_are_refused(self):
+        for call in "np.errstate(divide='raise')", "np.seterr('raise')", "from numpy import seterr; seterr(over='call')":
+            self.assertEqual(self.alice.error(f"import numpy as np\n{call}")["name"], "NotImplementedError", call)
+        code = """import numpy as np
+old = np.seterr(all='ignore')
+with np.errstate(divide='ignore'): inverse = np.linalg.inv([[2.0]])
+np.seterr(**old)
+[inverse.item(), np.geterr() == old, isinstance(np.errstate(), np.errstate), np.errstate(over='warn')(abs)(-1)]"""
+        self.assertEqual(self.alice.result(code), [0.5, True, True, 1])
+
     def test_an_overflow_raises_where_numpy_expects_no_error(self):
         for statement in "a[wide]", "a[wide] = 1", "a.take(wide)", "a[None][0, wide]", "a[:2] = wide.astype('m8[s]')":
             error = self.alice.error(f"import numpy as np; a = np.zeros(9, 'int32'); wide = np.array([0, 2**32])\n{statement}")

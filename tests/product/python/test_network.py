@@ -95,6 +95,16 @@ class Network(fixtures.PythonTest):
         self.assertEqual(received, [fixtures.SECRET] * len(LIBRARIES))
         self.assertEqual(other.requests, [])
 
+    def test_client_certificates_and_pins_are_refused(self):
+        setup = "import httpx, requests, ssl, urllib.request, urllib3\nopen('c', 'w').close()\nurl = 'https://a.invalid/'\n"
+        for call in [
+            "requests.get(url, cert='c')",
+            "httpx.Client(cert='c')",
+            "urllib3.PoolManager(assert_fingerprint='00').request('GET', url)",
+            "context = ssl.create_default_context(); context.load_cert_chain('c'); urllib.request.urlopen(url, context=context)",
+        ]:
+            self.assertEqual(self.alice.error(setup + call)["name"], "NotImplementedError", call)
+
     def test_pandas_reads_a_url_within_the_allowlist(self):
         self.web.routes[f"/{self.session}.csv"] = 200, {"Content-Encoding": "gzip"}, gzip.compress(b"n\n1\n2\n")
         code = f"import pandas; pandas.read_csv('{self.web.url}/{self.session}.csv').n.sum()"

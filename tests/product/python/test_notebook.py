@@ -131,7 +131,8 @@ class Values(NotebookTest):
             ("10 ** 5000", "1" + "0" * 5000, "53 bits"),
             ("{1: 'a', '1': 'b'}", [[1, "a"], ["1", "b"]], "duplicate keys"),
             ("pd.DataFrame([[1, 2]], columns=['a', 'a'])", {"columns": ["a", "a"], "data": [[1, 2]]}, "duplicate column"),
-            ("[1j]", ["1j"], "complex"),
+            ("[1j]", None, "result[0] (complex)"),
+            ("{'rows': (row for row in [1])}", None, "result['rows'] (generator)"),
             ("chr(0xd800)", "\ufffd", "surrogate"),
             ("a = []; a.append(a); a", None, "circular"),
         ]:

@@ -1,7 +1,7 @@
 //! Chooses the most compact text that shows a run's result to a model.
 //!
 //! The console's format quotes and escapes strings, spreads objects over many lines, and stops after 100 items. JSON
-//! has none of these problems, but silently loses values such as `undefined` or a nested `Map`.
+//! has none of these problems, but loses `undefined` and the names of classes such as `Map`.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 
 /// Precedes JSON that is shown although it loses something, because the console's format would lose more.
 const LOSSY_JSON_NOTE: &str =
-    "(as JSON, which omits class names and values such as undefined, functions and Maps)";
+    "(as JSON, which omits class names and undefined)";
 
 /// Precedes JSON that loses only `undefined`.
 const UNDEFINED_NOTE: &str =

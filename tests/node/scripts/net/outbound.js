@@ -30,6 +30,15 @@ for (const start of [(socket) => socket.write("*1\r\n$4\r\nPING\r\n"), (socket) 
 assert.strictEqual((await errorOf(http.request({ host: "a.invalid", method: "CONNECT", path: "b.invalid:443" }).end())).code, UNAVAILABLE.code);
 assert.throws(() => https.createServer(), UNAVAILABLE);
 
+// Options that the node cannot obey are refused, unless ignoring them changes nothing.
+const toOtherServer = (_name, options, callback) => dns.lookup("203.0.113.1", options, callback);
+const pinning = (_name, certificate) => (certificate.fingerprint256 === "00" ? undefined : new Error("not pinned"));
+for (const options of [{ cert: "a", key: "b" }, { pfx: "a" }, { checkServerIdentity: pinning }, { lookup: toOtherServer }]) {
+  assert.strictEqual((await errorOf(https.get("https://a.invalid/", options))).code, UNAVAILABLE.code, Object.keys(options)[0]);
+}
+const harmless = { ca: "a", cert: "", rejectUnauthorized: false, minVersion: "TLSv1.2", checkServerIdentity() {} };
+assert.strictEqual((await errorOf(https.get("https://a.invalid/", harmless))).code, "network_denied");
+
 // --- next run
 // A client that waits for a greeting gets the same error.
 assert.strictEqual((await errorOf(net.connect(25, "a.invalid"))).code, UNAVAILABLE.code);

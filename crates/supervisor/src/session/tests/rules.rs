@@ -277,13 +277,14 @@ async fn rule_11_webassembly_traps_without_signal_handlers() {
     workers.shutdown().await;
 }
 
-/// The monotonic clock continues from its last value wherever a session moves, and is paused between runs.
+/// The monotonic clock continues from its last value wherever a session moves. The time between runs is added to it, but not
+/// to the CPU time.
 #[tokio::test(flavor = "multi_thread")]
 async fn rule_12_the_clock_never_goes_back() {
     let workers = workers().await;
     let mut session = open(&workers).await;
-    let code = "var t = globalThis.t ?? performance.now(); \
-        { const now = performance.timeOrigin + performance.now() - Date.now(); const p = t; t = performance.now(); [t >= p, t - p] }";
+    let code = "var before = globalThis.now; var now = [performance.now(), process.cpuUsage().user / 1000]; \
+        before && [now[0] - before[0] >= 700, Math.ceil(now[1] - before[1])]";
     run_and_commit(&mut session, code).await;
     // Let real time pass by running another session.
     let mut other = open(&workers).await;
@@ -301,7 +302,7 @@ async fn rule_12_the_clock_never_goes_back() {
             .next()
             .and_then(|number| number.parse().ok())
             .expect("parse a number");
-        // A run takes a few milliseconds. The time between runs does not count.
+        // A run takes a few milliseconds.
         assert!(
             result.contains("true") && after < 600.0 * slowdown() as f64,
             "{result}"

@@ -123,6 +123,7 @@ fn config() -> Config {
         hosts: rule("api.open.example").hosts,
         places: Vec::new(),
         aws4_key_id: None,
+        is_hmac_key: false,
         is_login: false,
     };
     config.net.secrets = vec![

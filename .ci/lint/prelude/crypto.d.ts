@@ -162,7 +162,33 @@ declare namespace Prelude {
     updateHash(handle: unknown, data: ArrayBufferView | string): void;
   }
 
+  /** `announcement` in crates/egress/src/secrets/hmac_keys.rs. The variable is `prefix + placeholder`. */
+  interface Secret {
+    name: string;
+    prefix: string;
+    placeholder: string;
+    sign: "hmac" | "aws4" | null;
+    is_in_bodies: boolean;
+  }
+
+  interface Secrets {
+    /** Every secret that this heap has had. */
+    known: { [placeholder: string]: Secret };
+    /** The secrets of this run. */
+    announced: Secret[] | undefined;
+  }
+
+  interface Features {
+    secrets?: Secret[];
+  }
+
   interface Internal {
+    // crypto/secrets
+    secrets: Secrets | undefined;
+    secretRules: () => any;
+    /** Returns the environment variables of the HMAC keys. */
+    setSecrets: (announced: Secret[] | undefined) => { [name: string]: string };
+
     // The files that define these tables are not typed.
     algorithms: any;
     bytes: any;

@@ -124,7 +124,7 @@ impl Egress {
         self.0.secrets.names()
     }
 
-    /// The names of the secrets that have a placeholder, which are all but the logins.
+    /// The names of the secrets whose placeholders the worker computes.
     pub fn placeholder_names(&self) -> Vec<String> {
         self.0.secrets.placeholder_names()
     }

@@ -326,6 +326,7 @@ mod tests {
             hosts: hosts.clone(),
             places: Vec::new(),
             aws4_key_id: None,
+            is_hmac_key: false,
             is_login: false,
         };
         let reachable = code_tool::reachable_hosts(&net);

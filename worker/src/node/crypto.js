@@ -19,6 +19,8 @@ const { unavailable } = require("internal:errors");
 /** Compares two buffers in a time that does not depend on their contents. */
 function timingSafeEqual(buf1, buf2) {
   const [left, right] = [binaryBytes(buf1, "buf1"), binaryBytes(buf2, "buf2")];
+  const isSecret = internal.secretRules()?.isEqualToSecret(left, right);
+  if (isSecret !== undefined) return isSecret;
   if (left.length !== right.length) {
     throw cryptoError("TIMING_SAFE_EQUAL_LENGTH", "Input buffers must have the same byte length", RangeError);
   }

@@ -23,7 +23,7 @@ pub static FILES: &[(&str, &str)] = files! {
     "events/events" "events/abort" "events/global_scope"
     "time/performance" "messages/transfer" "base/functions"
     "messages/tasks" "run/lifetime" "messages/handlers" "messages/message_event" "messages/message_port"
-    "crypto/bytes" "crypto/algorithms" "crypto/keys" "crypto/jwk" "crypto/key_pairs" "crypto/secret_keys" "crypto/curves"
+    "crypto/secrets" "crypto/bytes" "crypto/algorithms" "crypto/keys" "crypto/jwk" "crypto/key_pairs" "crypto/secret_keys" "crypto/curves"
     "crypto/rsa" "crypto/derivation" "crypto/modern" "crypto/subtle" "crypto/crypto"
     "calls/races" "calls/calls"
     "streams/basics" "streams/strategies" "streams/readable_state" "streams/source" "streams/default_controller"

@@ -118,6 +118,7 @@ mod tests {
                 hosts: Vec::new(),
                 places: Vec::new(),
                 aws4_key_id: None,
+                is_hmac_key: false,
                 is_login: true,
             });
         TcpAccess::new(&rules, &secrets, allow_lists).describe(|name| format!("${name}"), "psql")

@@ -188,6 +188,7 @@ mod tests {
                 hosts: vec![host("a.example")],
                 places: Vec::new(),
                 aws4_key_id: None,
+                is_hmac_key: false,
                 is_login: false,
             }],
             ..Features::default()

@@ -239,15 +239,25 @@ pub(super) fn process_env(name: &str) -> String {
 
 /// Describes the secrets on a line of their own, or returns an empty string if there are none.
 pub(super) fn secret_access(secrets: &[SecretConfig], expression: fn(&str) -> String) -> String {
-    let secrets = secrets.iter().filter(|secret| !secret.is_login);
+    let keys = secrets.iter().filter(|secret| secret.is_hmac_key);
+    let keys = match bounded_list(keys.map(|key| expression(&key.name)), LIST_BYTES_MAX).as_str() {
+        "" => String::new(),
+        list => format!(
+            "\nSigning keys: {list}. Each is a placeholder that works as the key of an HMAC and in a constant-time \
+             comparison, but not with `==` or in shell commands."
+        ),
+    };
+    let secrets = secrets
+        .iter()
+        .filter(|secret| !secret.is_login && !secret.is_hmac_key);
     let secrets = secrets.map(|secret| {
         let hosts = bounded_list(secret.hosts.iter().map(host_name), INNER_LIST_BYTES_MAX);
         format!("{} (for {hosts})", expression(&secret.name))
     });
     match bounded_list(secrets, LIST_BYTES_MAX).as_str() {
-        "" => String::new(),
+        "" => keys,
         list => format!(
-            "\nSecrets: {list}. Each is a placeholder; put it in a request header and the server fills in the value."
+            "\nSecrets: {list}. Each is a placeholder; put it in a request header and the server fills in the value.{keys}"
         ),
     }
 }

@@ -148,6 +148,9 @@ fn describe_secret(secret: &SecretConfig) -> Value {
     if secret.is_login {
         return json!([secret.name, source, "login"]);
     }
+    if secret.is_hmac_key {
+        return json!([secret.name, source, "hmac"]);
+    }
     json!([
         secret.name,
         source,

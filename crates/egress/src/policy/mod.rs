@@ -194,8 +194,9 @@ fn fingerprint(config: &NetConfig) -> String {
         let (name, hosts) = (&secret.name, hosts.join(","));
         let key_id = &secret.aws4_key_id;
         let login = if secret.is_login { " login" } else { "" };
+        let hmac = if secret.is_hmac_key { " hmac" } else { "" };
         lines.insert(format!(
-            "secret {name} {hosts} {places:?} {key_id:?}{login}"
+            "secret {name} {hosts} {places:?} {key_id:?}{login}{hmac}"
         ));
     }
     let mut hash = Sha256::new();

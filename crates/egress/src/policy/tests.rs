@@ -478,6 +478,7 @@ fn equivalent_rules_have_same_fingerprint() {
             hosts: vec![host.parse().expect(host)],
             places: Vec::new(),
             aws4_key_id: None,
+            is_hmac_key: false,
             is_login: false,
         };
         let secrets = vec![secret];

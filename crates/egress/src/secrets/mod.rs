@@ -4,6 +4,7 @@
 //! * `values`: loading and reloading the values; `replace`: search and replace, also across chunks.
 //! * `fill`: substitution in headers and URLs; `aws4`: AWS request signing.
 //! * `placeholder`: the placeholder format; `forms`: the encodings in which a host may echo a value.
+//! * `hmac_keys`: the secrets with `sign = "hmac"`, and what a worker must know to recognise placeholders.
 //! * `logins`: the secrets with `login = true`; `database_url` and `auth_methods`: their values.
 
 mod auth_methods;
@@ -12,6 +13,7 @@ mod by_name;
 mod database_url;
 mod fill;
 mod forms;
+mod hmac_keys;
 mod logins;
 mod placeholder;
 mod replace;
@@ -107,10 +109,11 @@ impl Secrets {
         secrets.map(|secret| secret.name.clone()).collect()
     }
 
-    /// The names of the secrets that have a placeholder, which are all but the logins.
+    /// The names of the secrets whose placeholders the worker computes: all but the logins and the HMAC keys. An engine
+    /// that cannot sign with a key therefore lacks its variable.
     pub fn placeholder_names(&self) -> Vec<String> {
         let secrets = self.0.values.secrets().iter();
-        let secrets = secrets.filter(|secret| !secret.is_login);
+        let secrets = secrets.filter(|secret| !secret.is_login && !secret.is_hmac_key);
         secrets.map(|secret| secret.name.clone()).collect()
     }
 

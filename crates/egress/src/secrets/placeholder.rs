@@ -20,6 +20,13 @@ pub fn placeholder(name: &str) -> String {
     format!("{MARK}{name}_{}", hex::encode(&hash[..HASH_BYTES]))
 }
 
+/// Returns the placeholder for the HMAC key called `name`. It is valid hexadecimal and base64, because libraries decode
+/// such keys before they use them. Its zeros keep it from being base32, which the node does not decode.
+pub fn key_placeholder(name: &str) -> String {
+    let hash = Sha256::digest(format!("mcp-v8 key {name}"));
+    format!("facade00{}", hex::encode(&hash[4..]))
+}
+
 /// The names of the placeholders in a text, whether or not this node has such secrets.
 pub fn names_in(text: &[u8]) -> impl Iterator<Item = &str> {
     let marks = memmem::find_iter(text, MARK).take(MARKS_MAX);

@@ -19,6 +19,7 @@ pub fn secret(name: &str, value: &str, hosts: &[&str]) -> SecretConfig {
         hosts: hosts.iter().map(|it| it.parse().expect(it)).collect(),
         places: Vec::new(),
         aws4_key_id: None,
+        is_hmac_key: false,
         is_login: false,
     }
 }

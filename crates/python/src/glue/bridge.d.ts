@@ -18,6 +18,11 @@ declare namespace Bridge {
     callWithOrigin?<T>(start: () => T): T;
     /** Reports calls that nothing waits for. Engines up to 0.7.0 lack this. */
     races?: { abandon(id: number): void; newestId(): number };
+    /** What cryptography does with placeholders. `state` changes with the secrets. Engines up to 0.7.0 lack this. */
+    secrets?: {
+      state(): { announced?: { name: string; prefix: string; placeholder: string }[] } | undefined;
+      rules(): { describePatterns(): string; refusePlaceholders(data: string): void; isSecretKey(key: Uint8Array): boolean } | undefined;
+    };
     /** The node's TCP connections. Engines up to 0.6.0 lack this. */
     sockets?(): {
       routeOf(name: string, port: number): string | undefined;

@@ -1,7 +1,7 @@
 // Connects the interpreter to the session's files, secrets and host calls. `_mcp_v8/bridge.py` is the Python side.
 
 import { Buffer } from "node:buffer";
-import { pbkdf2Sync, scryptSync } from "node:crypto";
+import { createHmac, pbkdf2Sync, scryptSync, timingSafeEqual } from "node:crypto";
 import process from "node:process";
 import { applyAes } from "./ciphers.js";
 import { runCommand, setAlarm } from "./commands.js";
@@ -12,14 +12,16 @@ import { trackMountedDatabases } from "./mounted_databases.js";
 import { createOperations } from "./operations.js";
 import { trackTransactions } from "./transactions.js";
 
-/** The placeholders of the current run's secrets and the URLs of its logins, as lines of NAME=VALUE. */
-function listSecrets() {
+/** The placeholders of the current run's secrets and the URLs of its logins, as lines of NAME=VALUE. @param {Bridge.Host} host */
+function listSecrets(host) {
+  const announced = host.secrets?.state()?.announced ?? [];
   let lines = "";
   for (const name in process.env) {
     const value = process.env[name];
     if (typeof value !== "string") continue;
     const isPlaceholder = /^mcpv8_\w+$/.test(value) && value.startsWith(`mcpv8_${name}_`);
-    if (isPlaceholder || /^\w+:\/\/[^\s/]+\.secret\.invalid:\S+$/.test(value)) lines += `${name}=${value}\n`;
+    const isKey = announced.some((secret) => secret.name === name && value === secret.prefix + secret.placeholder);
+    if (isPlaceholder || isKey || /^\w+:\/\/[^\s/]+\.secret\.invalid:\S+$/.test(value)) lines += `${name}=${value}\n`;
   }
   return lines;
 }
@@ -30,6 +32,20 @@ function deriveKey(requestJson) {
   const [passwordBytes, saltBytes] = [password, salt].map((text) => Buffer.from(text, "hex"));
   const key = digest ? pbkdf2Sync(passwordBytes, saltBytes, iterations, length, digest) : scryptSync(passwordBytes, saltBytes, length, costs);
   return key.toString("hex");
+}
+
+/** The functions of `_mcp_v8/placeholders.py`. Bytes are Latin-1 strings. @param {Bridge.Host} host */
+function createSecretFunctions({ secrets }) {
+  const bytesOf = (/** @type {string} */ text) => Buffer.from(text, "latin1");
+  return {
+    secret_patterns: () => secrets?.rules()?.describePatterns() ?? "[[],[]]",
+    refuse_placeholders: (/** @type {string} */ data) => secrets?.rules()?.refusePlaceholders(data),
+    is_secret_key: (/** @type {string} */ key) => secrets?.rules()?.isSecretKey(bytesOf(key)),
+    /** @param {string} hash @param {string} key @param {string} message */
+    secret_hmac: (hash, key, message) => createHmac(hash, bytesOf(key)).update(bytesOf(message)).digest("hex"),
+    /** @param {string} left @param {string} right */
+    is_equal_to_secret: (left, right) => timingSafeEqual(bytesOf(left), bytesOf(right)),
+  };
 }
 
 /**
@@ -63,6 +79,7 @@ export function installBridge(pyodide, host) {
   pyodide.registerJsModule("_mcp_v8_bridge", {
     ...createOperations(host),
     ...localTimeFunctions,
+    ...createSecretFunctions(host),
     file_version: fileVersion,
     file_generation: () => fileActivity.generation,
     derive_key: deriveKey,
@@ -78,12 +95,16 @@ export function installBridge(pyodide, host) {
   });
 
   let knownSecrets = "";
+  /** @type {unknown} */
+  let knownState;
   return {
     beforeRun() {
       refresh();
       // Comparing here saves a call into Python in all runs whose secrets are unchanged.
-      const secrets = listSecrets();
-      if (secrets === knownSecrets) return;
+      const secrets = listSecrets(host);
+      const state = host.secrets?.state();
+      if (secrets === knownSecrets && state === knownState) return;
+      knownState = state;
       callPython("bridge.set_secrets", knownSecrets, secrets);
       knownSecrets = secrets;
     },

@@ -4,6 +4,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use egress::secrets::Secrets;
 use egress::{CallContext, CallLog, Egress, Failure, FailureCode, MayCall, StoredJournal};
 use sessions::phases::{Phase, PhaseTimer};
 use sessions::{Scope, SessionLock};
@@ -31,6 +32,8 @@ pub(super) struct RunContext {
     /// The shell commands that the code runs.
     pub commands: RunCommands,
     pub connections: RunConnections,
+    /// Computes HMACs for the code. That has no effect, so a replay may ask too.
+    pub secrets: Arc<Secrets>,
     /// The run's share of the node's memory.
     pub memory: MemoryClaim,
     /// The log of the code's host calls.
@@ -89,6 +92,9 @@ impl RunContext {
         if separates_console_output {
             features.announce("separate_output", true.into());
         }
+        if let Some(secrets) = node.egress.secrets().announcement() {
+            features.announce("secrets", secrets);
+        }
         let features_json = features.to_json();
         let call_log = Arc::default();
         let calls = match &request.replay_journal {
@@ -129,6 +135,7 @@ impl RunContext {
             limits,
             commands: RunCommands::new(node, scope, &calls, limits.output_bytes_max),
             connections,
+            secrets: Arc::clone(node.egress.secrets()),
             memory: node.memory.claim(&request.owner, ClaimKind::Run),
             calls,
             call_log,

@@ -204,6 +204,9 @@ impl RunHost for ExecutionRecord {
         }
         Box::pin(async move {
             match self.context.workspace.upgrade() {
+                _ if question.topic() == Topic::Secret => {
+                    self.context.secrets.answer(question).await
+                }
                 _ if question.topic() == Topic::Tcp => {
                     self.context.connections.answer(&question.request).await
                 }

@@ -300,12 +300,15 @@ impl Workspace {
             }
             Topic::Prepared => Ok((json!({}), self.packages.prepared(question.request, self))),
             Topic::Tools => Ok((self.list_tools(&question, call_context).await, Bytes::new())),
-            Topic::Command | Topic::Pause | Topic::Preparing | Topic::Tcp | Topic::Unknown => {
-                Err(Failure::io(
-                    "this node does not support the operation because it is older than the session's engine; upgrade the \
+            Topic::Command
+            | Topic::Pause
+            | Topic::Preparing
+            | Topic::Secret
+            | Topic::Tcp
+            | Topic::Unknown => Err(Failure::io(
+                "this node does not support the operation because it is older than the session's engine; upgrade the \
                  node",
-                ))
-            }
+            )),
         };
         let (reply, bytes) =
             answered.unwrap_or_else(|error| (json!({ "error": error }), Bytes::new()));

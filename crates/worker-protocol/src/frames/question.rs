@@ -30,6 +30,8 @@ pub enum Topic {
     Python = 10,
     /// Look up a TCP destination, or resume, leave or close the heap's connections.
     Tcp = 11,
+    /// Compute an HMAC with a secret, or compare a value with it.
+    Secret = 12,
 }
 
 /// A blocking call from the code to the node.

@@ -13,6 +13,7 @@ exports.PREPARING = 7;
 exports.COMMAND = 9;
 exports.PYTHON = 10;
 exports.TCP = 11;
+exports.SECRET = 12;
 
 /** The reply to a call with side effects in a cancelled task, if the call does not say whether it is clean-up. */
 const ORIGIN_NEEDED = '{"error":{"code":"origin_needed"}}';

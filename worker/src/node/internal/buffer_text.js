@@ -35,13 +35,22 @@ function base64Length(text) {
   return Math.floor((length * 3) / 4);
 }
 
+const hex = encoding(4, (text) => text.length >>> 1);
+
+/** A secret's placeholder would become an empty key, which nothing could recognise later. @type {Encoding["write"]} */
+function writeHex(bytes, text, start, end) {
+  const written = hex.write(bytes, text, start, end);
+  if (written === 0) internal.secretRules()?.refuseAsHex(text);
+  return written;
+}
+
 /** @type {Record<string, Encoding>} */
 const encodings = Object.setPrototypeOf({
   utf8: encoding(0, utf8Length),
   latin1: encoding(1, (text) => text.length),
   ascii: encoding(2, (text) => text.length),
   utf16le: encoding(3, (text) => 2 * text.length),
-  hex: encoding(4, (text) => text.length >>> 1),
+  hex: { ...hex, write: writeHex },
   base64: encoding(5, base64Length),
   base64url: encoding(6, base64Length),
 }, null);

@@ -19,10 +19,10 @@ pub enum NetError {
         /// The table.
         table: String,
     },
-    /// A secret lists no hosts, and is no login.
+    /// A secret lists no hosts, and is neither a login nor an HMAC key.
     #[error(
         "{table} names no host: add a list such as `hosts = [\"api.example.com\"]`, or `login = true` if the value is a \
-         database's URL"
+         database's URL, or `sign = \"hmac\"` if it is the key of signatures"
     )]
     SecretWithoutHosts {
         /// The table.
@@ -131,6 +131,15 @@ pub enum NetError {
         table: String,
         /// The key.
         key: &'static str,
+    },
+    /// An HMAC key has a key that applies only to HTTP.
+    #[error(
+        "{table} has `sign = \"hmac\"`, so it is never sent: remove `hosts`, `in` and `key-id`. To send the value too, \
+         add a second secret with the same source"
+    )]
+    HttpKeyWithHmac {
+        /// The table.
+        table: String,
     },
     /// A login's name does not give a host name of its own.
     #[error(

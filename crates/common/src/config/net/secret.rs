@@ -23,6 +23,8 @@ pub struct SecretConfig {
     /// If set, the secret signs requests with AWS Signature Version 4 and is never sent. The value names the secret
     /// that holds the access key id.
     pub aws4_key_id: Option<String>,
+    /// Whether code may have the node compute HMACs with the value, which is never sent.
+    pub is_hmac_key: bool,
     /// Whether the value is the URL of a database, to which the node logs in for the code.
     pub is_login: bool,
 }

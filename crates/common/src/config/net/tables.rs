@@ -61,16 +61,17 @@ pub struct SecretTable {
     from_file: Option<PathBuf>,
     /// The value itself. Set exactly one of `from-env`, `from-file` and `value`.
     value: Option<SecretText>,
-    /// The hosts that may receive the value. A network rule must also allow them. A login has none.
+    /// The hosts that may receive the value. A network rule must also allow them. A login or an HMAC key has none.
     hosts: Vec<String>,
     /// Where the value may appear in addition to headers: `query`, `path` or `body`.
     #[serde(rename = "in")]
     #[schemars(with = "Vec<String>")]
     places: Vec<SecretLocation>,
-    /// With `aws4`, the secret signs requests instead of being sent.
+    /// Signs with the value instead of sending it. With `aws4`, the node signs requests to AWS. With `hmac`, any code
+    /// can compute HMACs, such as webhook signatures.
     #[schemars(with = "Option<String>")]
     sign: Option<Signature>,
-    /// With `sign`, the name of the secret that holds the access key id.
+    /// With `sign = "aws4"`, the name of the secret that holds the access key id.
     #[serde(alias = "key-id")]
     key_id: Option<String>,
     /// Whether the value is a `postgres`, `mysql`, `redis` or `rediss` URL, with which the node logs in for the code.
@@ -81,11 +82,12 @@ pub struct SecretTable {
     pub(in crate::config) is_for_mcp_server: bool,
 }
 
-/// A request signing scheme.
+/// A signing scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Signature {
     Aws4,
+    Hmac,
 }
 
 impl NetTable {
@@ -222,13 +224,20 @@ impl SecretTable {
                 key,
             });
         }
-        let hosts = if self.login || (self.is_for_mcp_server && self.hosts.is_empty()) {
-            Vec::new()
-        } else if self.hosts.is_empty() {
-            return Err(NetError::SecretWithoutHosts { table: table() });
-        } else {
-            hosts(&table(), &self.hosts)?
-        };
+        let is_hmac_key = self.sign == Some(Signature::Hmac);
+        if is_hmac_key
+            && !(self.hosts.is_empty() && self.places.is_empty() && self.key_id.is_none())
+        {
+            return Err(NetError::HttpKeyWithHmac { table: table() });
+        }
+        let hosts =
+            if self.login || is_hmac_key || (self.is_for_mcp_server && self.hosts.is_empty()) {
+                Vec::new()
+            } else if self.hosts.is_empty() {
+                return Err(NetError::SecretWithoutHosts { table: table() });
+            } else {
+                hosts(&table(), &self.hosts)?
+            };
         if hosts.iter().any(|entry| entry.is_tcp) {
             return Err(NetError::SecretForTcp { table: table() });
         }
@@ -237,7 +246,7 @@ impl SecretTable {
         }
         let aws4_key_id = match (self.sign, &self.key_id) {
             (Some(Signature::Aws4), Some(key_id)) => Some(key_id.clone()),
-            (None, None) => None,
+            (None | Some(Signature::Hmac), None) => None,
             _ => return Err(NetError::SignNeeds { table: table() }),
         };
         Ok(SecretConfig {
@@ -246,6 +255,7 @@ impl SecretTable {
             hosts,
             places: self.places.clone(),
             aws4_key_id,
+            is_hmac_key,
             is_login: self.login,
         })
     }

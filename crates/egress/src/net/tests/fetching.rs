@@ -172,6 +172,7 @@ async fn secrets_reach_the_host_and_not_the_code() {
         hosts: vec!["127.0.0.1".parse().unwrap()],
         places: vec![SecretLocation::Body],
         aws4_key_id: None,
+        is_hmac_key: false,
         is_login: false,
     };
     let secrets = Arc::new(Secrets::new(&[secret]).unwrap());

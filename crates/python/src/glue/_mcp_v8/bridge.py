@@ -99,3 +99,4 @@ def set_secrets(previous: str, current: str) -> None:
     for line in current.splitlines():
         name, _, placeholder = line.partition("=")
         os.environ.setdefault(name, placeholder)
+    import_module(".placeholders", __package__).install()

@@ -33,6 +33,9 @@ pub(super) fn of(config: &Config) -> u64 {
     add(&(&config.net.rules, &config.net.ca_file, config.net.limits));
     for secret in &config.net.secrets {
         add(&(&secret.name, &secret.hosts, &secret.places, secret.is_login));
+        if secret.is_hmac_key {
+            add(&"hmac");
+        }
     }
     let tools = &config.tools;
     add(&(&tools.safe, &tools.approve, &tools.approvers, tools.limits));

@@ -114,7 +114,7 @@ impl RunHost for SliceHost<'_> {
                 .answer(question, &self.workspace, Some(&self.call_context))
                 .boxed();
         }
-        if question.topic() == Topic::Tcp {
+        if matches!(question.topic(), Topic::Secret | Topic::Tcp) {
             return self.record.answer(question);
         }
         if question.topic() != Topic::Pause {

@@ -69,6 +69,7 @@ impl Fixture {
                     commands: Default::default(),
                     memory: MEMORY.claim(&Owner::default(), ClaimKind::Run),
                     connections: crate::run::connections::RunConnections::closed(),
+                    secrets: Arc::default(),
                     call_log: Arc::default(),
                     features_json: String::new(),
                     separates_console_output: false,

@@ -7,6 +7,7 @@ const { apply } = require("internal:commands/apply");
 const { requireNoConflict } = require("internal:commands/conflicts");
 const { currentVersion, describe, isCurrent } = require("internal:commands/describe");
 const kept = require("internal:commands/kept");
+const { withoutSecrets } = require("internal:commands/secrets");
 const { cwd } = require("internal:cwd");
 // Creates the standard directories.
 require("internal:workspace");
@@ -114,7 +115,8 @@ exports.RemoteCommand = class {
     const purpose = this.#purpose;
     const isCommand = purpose !== "refresh";
     const tokens = { checkouts: [...checkouts.keys()], kept: [...kept.states.keys()] };
-    const opened = call({ open: { id, command: this.#command, is_sync: isSync, purpose, ...tokens } }, undefined, isCommand).reply;
+    const command = { ...this.#command, env: withoutSecrets(this.#command.args, this.#command.env) };
+    const opened = call({ open: { id, command, is_sync: isSync, purpose, ...tokens } }, undefined, isCommand).reply;
     if (opened.is_busy) return undefined;
     this.#isJoined = opened.is_kept === true;
     if (purpose !== "program" && !opened.is_replay) {

@@ -4,6 +4,7 @@
 const { Buffer } = require("node:buffer");
 const { runCommandSync } = require("internal:commands/command");
 const { scriptOptions } = require("internal:commands/remote");
+const { secretChecks } = require("internal:commands/secrets");
 const { ALL_NAMES, PROCESS, REASON, hooksFor } = require("internal:commands/shell_hooks");
 const { ROOT } = require("internal:cwd");
 const { StringDecoder } = require("node:string_decoder");
@@ -185,7 +186,7 @@ exports.runScript = (script) => {
   if (options?.separate_output) decoders.push(new StringDecoder("utf8"));
   const reports = new ReportReader();
   const isStateKept = host.shared[internal.PACKING] === PACKING_AT_THE_END;
-  const setup = restoreScript(cwd, env) + hooksFor(script, isStateKept);
+  const setup = restoreScript(cwd, env) + secretChecks(script) + hooksFor(script, isStateKept);
   const text = options === undefined ? script : `${script.replaceAll("\0", "")}\0`;
   const command = {
     purpose: /** @type {const} */ ("script"),

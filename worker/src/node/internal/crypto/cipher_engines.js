@@ -21,6 +21,7 @@ class ChunkedEngine {
   /** @param {NodeCrypto.CipherSettings} settings */
   constructor(settings) {
     const { cipher, key, iv, tagBytes, isDecrypting } = settings;
+    internal.secretRules()?.refusePlaceholders(key, "encrypt or decrypt with");
     this.#handle = openCipher(cipher.algorithm, cipher.mode, key, iv, tagBytes, isDecrypting);
     this.#settings = settings;
   }
@@ -45,6 +46,7 @@ class ChunkedEngine {
 
   /** @param {Uint8Array} bytes */
   update(bytes) {
+    internal.secretRules()?.refusePlaceholders(bytes, "encrypt");
     this.#hasData ||= bytes.length > 0;
     const { cipher, isDecrypting } = this.#settings;
     if (cipher.blockBytes === 1) return this.#step(bytes);

@@ -3,13 +3,14 @@
 const { Buffer } = require("node:buffer");
 const { LazyTransform } = require("ext:deno_node/internal/streams/lazy_transform.js");
 const { encodings } = require("internal:buffer_text");
-const { chunkBytes, encodeOutput } = require("internal:crypto/arguments");
+const { chunkBytes, encodeOutput, toBytes } = require("internal:crypto/arguments");
 const { cryptoError, opensslError, warnDeprecated } = require("internal:crypto/errors");
 const { findHash, missingHashHint, requireHash } = require("internal:crypto/hash_table");
 const { secretBytes } = require("internal:crypto/key_data");
 const { ERR_INVALID_ARG_VALUE } = require("internal:errors").codes;
 const { validateObject, validateString, validateUint32 } = require("internal:validators");
-const { copyHash, finishHash, hashOnce, openHash, updateHash } = host;
+const { copyHash, cryptography, finishHash, hashOnce, openHash, updateHash } = host;
+const { secretRules } = internal;
 
 /** The host reads a string as UTF-8 without a copy. @param {unknown} data @param {string} [encoding] @param {string} [name] */
 const hashInput = (data, encoding, name) =>
@@ -37,6 +38,7 @@ class Hasher {
 
   /** @param {ArrayBufferView | string} bytes */
   update(bytes) {
+    secretRules()?.refusePlaceholders(bytes);
     updateHash(this.#handle, bytes);
     return this;
   }
@@ -44,6 +46,31 @@ class Hasher {
   /** @param {number} [outputBytes] used by extendable-output functions @param {unknown} [encoding] */
   digest(outputBytes, encoding) {
     return hashOutput(finishHash(this.#handle, outputBytes, encodingId(encoding)), encoding);
+  }
+}
+
+/** An HMAC whose key is a secret. It collects the message, because the node computes it in one call. */
+class SecretHasher {
+  #hash;
+  #key;
+  /** @type {Uint8Array[]} */
+  #parts = [];
+
+  /** @param {NodeCrypto.HashFunction} hash @param {Uint8Array} key */
+  constructor(hash, key) {
+    this.#hash = hash;
+    this.#key = Buffer.from(key);
+  }
+
+  /** @param {ArrayBufferView | string} bytes */
+  update(bytes) {
+    this.#parts.push(Buffer.from(toBytes(bytes, "data")));
+  }
+
+  /** @param {undefined} [_outputBytes] @param {unknown} [encoding] */
+  digest(_outputBytes, encoding) {
+    const outputs = /** @type {ArrayBuffer[]} */ (cryptography("hmac", this.#hash.hostName, this.#key, Buffer.concat(this.#parts)));
+    return hashOutput(outputs[0], encoding);
   }
 }
 
@@ -131,7 +158,8 @@ class Hmac extends LazyTransform {
   constructor(algorithm, key, options) {
     validateString(algorithm, "hmac");
     const secret = secretBytes(key, "key", options?.encoding);
-    const hasher = new Hasher(requireHash(algorithm), secret);
+    const hash = requireHash(algorithm);
+    const hasher = secretRules()?.isSecretKey(secret) ? new SecretHasher(hash, secret) : new Hasher(hash, secret);
     super(options);
     this.#hasher = hasher;
   }
@@ -183,6 +211,7 @@ function hash(algorithm, input, options) {
   if (!found.isExtendable && outputBytes !== found.digestBytes) {
     throw new Error(`Output length ${outputBytes} is invalid for ${algorithm}, which does not support XOF`);
   }
+  secretRules()?.refusePlaceholders(bytes);
   return hashOutput(hashOnce(found.hostName, bytes, outputBytes, encodingId(outputEncoding)), outputEncoding);
 }
 

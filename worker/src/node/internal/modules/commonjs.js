@@ -45,6 +45,17 @@ const swapPrototype = (value, from, to) => {
   if (Object.getPrototypeOf(value) === from) Reflect.setPrototypeOf(value, to);
 };
 
+/** The files that `crypto/secret_packages.js` adapts. Loading them has no side effects. */
+const HASHING_FILE =
+  /[/+](?:(standardwebhooks)(?:@[^/]+)?\/dist\/index|(crypto-js)(?:@[^/]+)?\/core|(fast-sha256)(?:@[^/]+)?\/sha256|(?<=@noble.)(hashes)(?:@[^/]+)?\/(?:esm\/)?_(?:md|sha2))\.m?js$/;
+
+/** Returns the function that adapts a file's exports to secrets, if it needs one. @param {string} path */
+const secretAdapterOf = (path) => {
+  const name = HASHING_FILE.exec(path)?.slice(1).find(Boolean);
+  return name === undefined ? undefined : (/** @type {unknown} */ exports) => require("internal:crypto/secret_packages")(name, exports);
+};
+exports.secretAdapterOf = secretAdapterOf;
+
 /** Runs a module, unless it has run or is running. @param {Record} record @param {object} [parent] */
 const exportsOf = (record, parent) => {
   const { path } = record;
@@ -67,6 +78,7 @@ const exportsOf = (record, parent) => {
   try {
     const require = modules.createRequire(path, module);
     Reflect.apply(record.make, module.exports, [module.exports, require, module, path, dirname(path)]);
+    secretAdapterOf(path)?.(module.exports);
     module.loaded = record.isDone = true;
   } catch (error) {
     throw explained(error, path);

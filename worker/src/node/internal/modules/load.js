@@ -1,6 +1,6 @@
 // ES modules in files, and how they see the others: read with all that they import, linked, then evaluated by V8.
 
-const { exportsOf, namesOf } = require("internal:modules/commonjs");
+const { exportsOf, namesOf, secretAdapterOf } = require("internal:modules/commonjs");
 const { forget, get, note, outdate, withoutText } = require("internal:modules/records");
 const read = require("internal:modules/read");
 const {
@@ -64,6 +64,16 @@ const recordAt = (address, fresh) => {
   return record;
 };
 
+/** Runs a module that needs an adapter ahead of its importers, which may use it as they run. @param {Record} record */
+const adaptToSecrets = (record) => {
+  const adapt = secretAdapterOf(record.path);
+  const promise = adapt && evaluateModule(record.number);
+  if (promise === undefined) return;
+  // Its importers get the error.
+  promise.catch(() => {});
+  if (host.promiseDetails(promise)[0] === 1) adapt(namespaceOfModule(record.number));
+};
+
 /** A module that is linked with all that it imports, or an error that leaves nothing behind. @returns {Record} */
 const prepare = (address) => {
   /** @type {Set<Record>} */
@@ -76,6 +86,7 @@ const prepare = (address) => {
     }
     if (!root.isLinked) instantiateModule(root.number);
     for (const record of fresh) record.isLinked = true;
+    for (const record of fresh) if (record.kind === "module") adaptToSecrets(record);
     return root;
   } catch (error) {
     if (error instanceof SyntaxError) require("internal:modules/missing_exports").explainLinkError(error, fresh);

@@ -120,10 +120,6 @@ pub fn run(operation: &str, given: &Arguments) -> Option<Outputs> {
         "digest" => hash::digest(name, given.bytes(1)).map(one),
         "hashIdentifier" => Some(one(hash::object_identifier(name)?.as_bytes().to_vec())),
         "hmac" => hash::hmac(name, given.bytes(1), given.bytes(2)).map(one),
-        "hmacIs" => {
-            let [key, data, code] = given.byte_arrays(1);
-            equal(&hash::hmac(name, key, data)?, code)
-        }
         "cshake" => hash::cshake(name, given.byte_arrays(1), given.length(4)?).map(one),
         "kmac" => hash::kmac(name, given.byte_arrays(1), given.length(4)?).map(one),
 

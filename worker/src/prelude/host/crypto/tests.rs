@@ -65,9 +65,6 @@ fn hmac_matches_rfc_4231() {
     ] {
         let code = hex(code);
         assert_eq!(bytes!("hmac", hash, b"Jefe".as_slice(), data), code);
-        assert!(run!("hmacIs", hash, b"Jefe".as_slice(), data, &code).is_some());
-        assert!(run!("hmacIs", hash, b"jefe".as_slice(), data, &code).is_none());
-        assert!(run!("hmacIs", hash, b"Jefe".as_slice(), data, &code[1..]).is_none());
     }
     assert!(run!("hmac", "MD4", b"Jefe".as_slice(), data).is_none());
 }

@@ -78,6 +78,8 @@ const importHmac = (format, data, { hash, length, name }, isExtractable, usages)
   if (length !== undefined && (length > bits || length <= bits - 8)) {
     throw dataError(`HMAC: the key has ${bits} bits, not ${length}`);
   }
+  // Libraries turn an error of `verify` into "invalid signature", so this refuses a placeholder early.
+  internal.secretRules()?.isSecretKey(bytes);
   const algorithm = { __proto__: null, name, hash, length: length ?? bits };
   return newSecretKey(algorithm, isExtractable, usages, bytes);
 };
@@ -88,7 +90,8 @@ defineAlgorithm("HMAC", {
     return cryptography("hmac", algorithm.hash, bytes, data)[0];
   }),
   verify: operation((_, { algorithm, bytes }, data, signature) => {
-    return cryptography("hmacIs", algorithm.hash, bytes, data, signature) !== undefined;
+    const expected = new Uint8Array(cryptography("hmac", algorithm.hash, bytes, data)[0]);
+    return cryptography("equal", expected, signature) !== undefined;
   }),
   generateKey: operation(({ hash, length, name }, isExtractable, usages) => {
     checkUsages(usages, hmacUsages, name);

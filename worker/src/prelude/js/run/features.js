@@ -47,7 +47,7 @@ internal.features = () => features;
 // Rust calls this only if the features differ from those of the previous run.
 internal.setFeatures = (json) => {
   features = ObjectSetPrototypeOf(json === "" ? {} : JSONParse(json), null);
-  internal.setLoginUrls(features.tcp?.variables ?? {});
+  internal.setLoginUrls({ ...features.tcp?.variables, ...internal.setSecrets(features.secrets) });
   for (let i = 0; i < GLOBALS.length; i++) {
     const { name, feature, module } = GLOBALS[i];
     if (features[feature] === undefined) removeGlobal(name);

@@ -79,6 +79,7 @@ const load = async () => {
     fillSeed,
     multiplyMatrices,
     races: { abandon: internal.races.abandon, newestId: internal.races.newestId },
+    secrets: { state: () => internal.secrets, rules: internal.secretRules },
     sockets: () => requireBuiltin("internal:net/tcp/pull_socket"),
     stackBytes: WASM_STACK_BYTES,
     tools: () => ({ callTool: requireBuiltin("internal:tools/call").callTool, globals: requireBuiltin("internal:tools/globals") }),

@@ -151,6 +151,27 @@ fn finds_credentials_by_name_and_position() {
             "hunter2",
         ),
         (
+            r#"{"command": "a", "env": {"API_TOKENS": "a,bob:b", "PASSWORD_LIST": "[\"c\"]", "SENTRY_DSN": "https://d@o1.test/2"}}"#,
+            r#"a,bob:b a bob:b b ["c"] c d"#,
+        ),
+        (
+            r#"{"command": "a", "env": {"SLACK_WEBHOOK_URL": "https://a.test/services/T1/B2/0123456789abcdefghij"}}"#,
+            "0123456789abcdefghij /services/T1/B2/0123456789abcdefghij",
+        ),
+        (
+            r#"{"command": "a", "args": ["ghp_0123456789abcdefghij", "https://0123456789abcdefghij:@a.test/?sig=abcdefghij0123456789"]}"#,
+            "ghp_0123456789abcdefghij 0123456789abcdefghij abcdefghij0123456789",
+        ),
+        (
+            r#"{"url": "https://a.test/s/0123456789abcdefghij/mcp"}"#,
+            "/s/0123456789abcdefghij/mcp",
+        ),
+        (
+            r#"{"command": "a", "env": {"PAGE_URL": "https://a.test/0123456789abcdefghij", "WEBHOOK_URL": "https://a.test/events",
+                "SESSION_MODE": "persistent", "SECRETS_REGION": "us-east-1", "JIRA_PROJECT_KEYS": "A,B"}}"#,
+            "",
+        ),
+        (
             r#"{"command": "a", "env": {"TOKEN_FILE": "f", "AUTH_MODE": "m", "MAX_TOKENS": 9, "MONKEY": "m", "SSH_KEY": "/",
                 "JIRA_PROJECT_KEY": "P", "DB_PASSWORD": "postgres", "KEY": "x-${secret:KEY}"}}"#,
             "",

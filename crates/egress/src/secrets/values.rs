@@ -55,6 +55,9 @@ pub enum Reason {
          value, or pass one that is not secret to the code as `input`"
     )]
     TooShort,
+    /// The value of a login has more than a URL.
+    #[error("the value {0}; write only the URL")]
+    Wrapped(&'static str),
     /// The value of a login is not a database's URL.
     #[error(transparent)]
     Login(#[from] DatabaseUrlError),
@@ -85,6 +88,7 @@ impl Values {
     pub fn new(secrets: &[SecretConfig]) -> Result<Self, SecretError> {
         let read = |secret| {
             let now = read(secret)?;
+            warn_if_wrapped(secret, &now);
             Ok(Value {
                 now,
                 old: Vec::new(),
@@ -139,6 +143,7 @@ impl Values {
                 Ok(now) if now == value.now => {}
                 Ok(now) => {
                     tracing::info!(secret = secret.name, "the value of a secret changed");
+                    warn_if_wrapped(secret, &now);
                     let old = std::mem::replace(&mut value.now, now);
                     value.old.insert(0, old);
                     value.old.truncate(PREVIOUS_VALUES_MAX);
@@ -156,6 +161,45 @@ impl Values {
             *self.now.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(values);
         }
         *looked = Instant::now();
+    }
+}
+
+/// Describes what seems to surround a value, as in a line of an environment file.
+fn wrapping(value: &str) -> Option<&'static str> {
+    let is_variable = |name: &str| {
+        name.starts_with(|letter: char| letter.is_ascii_uppercase())
+            && name
+                .bytes()
+                .all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit() || byte == b'_')
+    };
+    let line = value.strip_prefix("export ").unwrap_or(value);
+    // Base64 and base32 end with `=`.
+    let assignment = line
+        .split_once('=')
+        .or(line.split_once(": "))
+        .filter(|(_, rest)| !rest.trim_matches('=').is_empty());
+    if assignment.is_some_and(|(name, _)| is_variable(name.trim_end())) {
+        Some("begins with a variable's name, as in NAME=VALUE")
+    } else if value.starts_with(['"', '\'', '“', '‘']) && value.ends_with(['"', '\'', '”', '’'])
+    {
+        Some("is in quotes")
+    } else if value.trim() != value {
+        Some("begins or ends with white space")
+    } else if value.contains('\n') && !value.starts_with(['-', '{']) {
+        // PEM and JSON have lines of their own.
+        Some("has several lines")
+    } else {
+        None
+    }
+}
+
+/// Nobody can print a value to find out why a host rejects it.
+fn warn_if_wrapped(secret: &SecretConfig, value: &SecretText) {
+    if let Some(wrapping) = wrapping(value.reveal()) {
+        tracing::warn!(
+            secret = secret.name,
+            "the value of a secret {wrapping}, and is used as it is written; remove all but the value itself"
+        );
     }
 }
 
@@ -191,7 +235,9 @@ pub(super) fn read(secret: &SecretConfig) -> Result<SecretText, SecretError> {
         return Err(error(Reason::TooLong));
     }
     if secret.is_login {
-        DatabaseUrl::parse(text.reveal()).map_err(|cause| error(cause.into()))?;
+        DatabaseUrl::parse(text.reveal()).map_err(|cause| {
+            error(wrapping(text.reveal()).map_or(cause.into(), Reason::Wrapped))
+        })?;
     } else if bytes < SEARCHED_BYTES_MIN {
         return Err(error(Reason::TooShort));
     }
@@ -252,6 +298,31 @@ mod tests {
         }]);
         let path = std::env::var("PATH").expect("PATH is set");
         assert_eq!(values.expect("a value").known()[0].now.reveal(), path);
+    }
+
+    #[test]
+    fn notices_what_surrounds_a_value() {
+        for value in [
+            "TOKEN=abc",
+            "export API_KEY = 'abc'",
+            "TOKEN: abc",
+            "\"abc\"",
+            "'abc'",
+            " abc",
+            "# comment\nabc",
+        ] {
+            assert!(wrapping(value).is_some(), "{value}");
+        }
+        for value in [
+            "YWJjZA==",
+            "MFRGG===",
+            "session=abc",
+            "Bearer a'b",
+            "-----BEGIN\nabc",
+            "{\n}",
+        ] {
+            assert_eq!(wrapping(value), None, "{value}");
+        }
     }
 
     #[test]

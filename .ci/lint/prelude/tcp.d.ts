@@ -66,6 +66,7 @@ declare namespace Net {
     fail(error: Error): void;
     leave(): object;
     reconcile(accepted: number | null, isUnanswered: boolean): void;
+    setKeepalive(settings: Keepalive): void;
     startTls(options: TlsOptions, onSecured: (session: TlsSession) => void): void;
   }
 
@@ -76,6 +77,14 @@ declare namespace Net {
     has_input?: boolean;
     bytes?: number;
     error?: Failure;
+  }
+
+  /** crates/common/src/net/keepalive.rs */
+  interface Keepalive {
+    is_on?: boolean;
+    idle_secs?: number;
+    interval_secs?: number;
+    probes?: number;
   }
 
   interface TlsOptions {

@@ -5,12 +5,12 @@
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::net::IpAddr;
 use std::sync::Mutex;
 use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use egress::net::PeerSocket;
 use egress::policy::{Destination, Policy};
 use egress::{Failure, TaskLease};
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -23,8 +23,8 @@ use crate::messages::{ends_conversation, expects_answer, is_heartbeat};
 /// An open connection. Dropping it closes the socket.
 pub(crate) struct Connection {
     pub destination: Destination,
-    /// The server's address, unless a proxy has resolved its name.
-    address: Option<IpAddr>,
+    pub socket: PeerSocket,
+    pub is_login: bool,
     link: Link,
     state: Mutex<State>,
     accepted_more: Notify,
@@ -100,13 +100,15 @@ pub(crate) struct Remainder {
 impl Connection {
     pub fn new(
         destination: Destination,
-        address: Option<IpAddr>,
+        socket: PeerSocket,
+        is_login: bool,
         link: Link,
         events: mpsc::Receiver<Event>,
     ) -> Self {
         Self {
             destination,
-            address,
+            socket,
+            is_login,
             link,
             accepted_more: Notify::new(),
             state: Mutex::new(State {
@@ -131,7 +133,7 @@ impl Connection {
     /// Checks that a run with this policy could have opened the connection.
     pub fn check(&self, policy: &Policy) -> Result<(), Failure> {
         let permit = policy.permit_tcp(&self.destination)?;
-        match self.address {
+        match self.socket.address {
             Some(address) => permit.check(address),
             None => permit.check_proxy(),
         }

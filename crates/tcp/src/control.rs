@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::net::keepalive::Keepalive;
 use common::util::{hex, shorten};
 use egress::Failure;
 use egress::policy::Destination;
@@ -37,6 +38,8 @@ enum Request {
     },
     /// Whether the server still owes an answer after the events that the worker has `received`.
     Unanswered { id: u32, received: u64 },
+    /// The code has set the socket's keepalive.
+    Keepalive { id: u32, settings: Keepalive },
     /// With `is_interrupted`, the worker has ended the connection, and the code has not chosen to.
     Close { id: u32, is_interrupted: bool },
 }
@@ -91,6 +94,12 @@ impl ConnectionTable {
             }) if connections.len() <= LISTED_MAX => self.leave(is_end, &connections).await,
             Ok(Request::Unanswered { id, received }) => {
                 json!({"is_unanswered": self.state().is_unanswered(id, received)})
+            }
+            Ok(Request::Keepalive { id, settings }) => {
+                if let Some(entry) = self.state().entries.get(&id) {
+                    entry.connection.socket.set_keepalive(settings);
+                }
+                json!({})
             }
             Ok(Request::Close { id, is_interrupted }) => {
                 self.state().close(id, is_interrupted);

@@ -3,7 +3,7 @@
 //! Code belongs here if it handles a connection's bytes. `runs::run::connections` decides for whom connections are kept.
 //!
 //! * `target`: finds the server that code means, checks the rules and connects.
-//! * `link`: the tokio task that owns a socket; `tls`: handshakes on it; `certificate`: their signatures.
+//! * `link`: the tokio task that owns a socket; `tls`: handshakes on it.
 //! * `connection`: what the heap has seen of a link, and whether a write is unanswered.
 //! * `answers`: finds the end of an answer of PostgreSQL or Redis.
 //! * `messages`: the farewells and heartbeats of clients, which are no writes.
@@ -14,7 +14,6 @@
 
 mod ack_pacer;
 mod answers;
-mod certificate;
 mod connection;
 mod control;
 mod link;

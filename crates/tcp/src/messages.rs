@@ -1,4 +1,5 @@
-//! Recognises the few messages of clients that the rules for unanswered writes would misjudge.
+//! Recognises the few messages of clients that the rules for unanswered writes would misjudge, or that a login
+//! cannot serve.
 
 use crate::link::Action;
 
@@ -11,6 +12,28 @@ const QUIT: &[u8] = b"quit\r\n";
 /// Bytes 12 to 20 of a MongoDB message: `OP_MSG`, with only the flag `exhaustAllowed`.
 const STREAMING_REQUEST: &[u8] = b"\xdd\x07\0\0\0\0\x01\0";
 const HEARTBEAT_BYTES_MAX: usize = 512;
+/// The commands with which drivers of Redis Cluster and Sentinel find the servers that they then connect to.
+const DISCOVERY_COMMANDS: [&[u8]; 4] = [
+    b"*2\r\n$7\r\ncluster\r\n$5\r\nslots\r\n",
+    b"*2\r\n$7\r\ncluster\r\n$6\r\nshards\r\n",
+    b"*2\r\n$8\r\nsentinel\r\n$7\r\nmasters\r\n",
+    b"*3\r\n$8\r\nsentinel\r\n$23\r\nget-master-addr-by-name\r\n",
+];
+/// Drivers send those commands alone, or after a short greeting.
+const DISCOVERY_BYTES_MAX: usize = 512;
+
+/// Whether the action asks Redis for the addresses of other servers.
+pub(crate) fn asks_for_other_servers(action: &Action) -> bool {
+    let Action::Write(bytes) = action else {
+        return false;
+    };
+    if bytes.len() > DISCOVERY_BYTES_MAX || !bytes.starts_with(b"*") {
+        return false;
+    }
+    let text = bytes.to_ascii_lowercase();
+    let is_sent = |command: &&[u8]| memchr::memmem::find(&text, command).is_some();
+    DISCOVERY_COMMANDS.iter().any(is_sent)
+}
 
 /// Whether the action may have an effect, which only an answer can confirm.
 pub(crate) fn expects_answer(action: &Action) -> bool {

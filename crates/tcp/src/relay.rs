@@ -17,7 +17,7 @@ use serde_json::json;
 use crate::ack_pacer::AckPacer;
 use crate::connection::{Attachment, Connection};
 use crate::link::{Action, Event, Link};
-use crate::messages::expects_answer;
+use crate::messages::{asks_for_other_servers, expects_answer};
 use crate::table::{ConnectionTable, Entry};
 use crate::target::{Target, describe};
 use crate::tls::TlsOptions;
@@ -167,8 +167,9 @@ impl ConnectionTable {
         }
         let (stream, peer) = target.connect(&self.egress, &permit).await?;
         self.check_room(id)?;
+        let is_login = target.login.is_some();
         let (link, events) = Link::start(self.egress.clone(), target, stream);
-        let connection = Arc::new(Connection::new(to, peer, link, events));
+        let connection = Arc::new(Connection::new(to, peer, is_login, link, events));
         let entry = Entry {
             connection: Arc::clone(&connection),
             is_left: false,
@@ -241,6 +242,9 @@ impl Relay<'_> {
                 Ok(action) => action,
                 Err(failure) => return failure,
             };
+            if self.connection.is_login && asks_for_other_servers(&action) {
+                self.table.warn(warnings::other_servers(self.to()));
+            }
             if !self.is_safe && expects_answer(&action) {
                 if let Err(failure) = self.before_unsafe_write(!has_written).await {
                     return failure;

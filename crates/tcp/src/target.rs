@@ -1,9 +1,8 @@
 //! Finds the server that code means, checks the network rules, and connects to it.
 
 use std::io;
-use std::net::IpAddr;
 
-use egress::net::Transport;
+use egress::net::{PeerSocket, Transport};
 use egress::policy::{Destination, Permit, Policy, TCP};
 use egress::secrets::Login;
 use egress::{Egress, Failure, FailureCode};
@@ -89,7 +88,7 @@ impl Target {
         egress.net().check_tunnel_alias(policy, to).await
     }
 
-    /// Connects. Also returns the server's address, unless a proxy has resolved its name.
+    /// Connects.
     ///
     /// # Errors
     /// The address is denied; DNS, TCP or the node's proxy fails; or the connect timeout expires.
@@ -97,7 +96,7 @@ impl Target {
         &self,
         egress: &Egress,
         permit: &Permit,
-    ) -> Result<(Transport, Option<IpAddr>), Failure> {
+    ) -> Result<(Transport, PeerSocket), Failure> {
         let opened = egress.net().open_tcp(&self.destination, permit).await;
         opened.map_err(|failure| failure.at(self.destination.to_string()))
     }

@@ -36,7 +36,7 @@ pub(crate) struct TlsOptions {
     ca: Option<String>,
     /// Whether `ca` adds to the node's roots instead.
     keeps_roots: bool,
-    alpn: Vec<String>,
+    pub alpn: Vec<String>,
 }
 
 /// The outcome of a handshake.
@@ -232,7 +232,8 @@ impl ServerCertVerifier for RecordingVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        crate::certificate::verify_tls12_signature(message, certificate, signature)
+        self.inner
+            .verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -241,7 +242,8 @@ impl ServerCertVerifier for RecordingVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        crate::certificate::verify_tls13_signature(message, certificate, signature)
+        self.inner
+            .verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -80,3 +80,10 @@ pub(crate) fn masked(to: &Destination) -> String {
          read it"
     )
 }
+
+pub(crate) fn other_servers(to: &Destination) -> String {
+    format!(
+        "the driver asked {to} for the servers of a Redis Cluster or Sentinel, but the node logs in only to the server \
+         in the secret's URL. Use a plain client, with a login for each server or for a proxy in front of them"
+    )
+}

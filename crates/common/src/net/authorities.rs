@@ -7,13 +7,16 @@ use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
 use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use tokio_rustls::rustls::crypto::{self, WebPkiSupportedAlgorithms, aws_lc_rs};
+use tokio_rustls::rustls::crypto::{WebPkiSupportedAlgorithms, aws_lc_rs};
 use tokio_rustls::rustls::pki_types::pem::{self, PemObject as _};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, RootCertStore,
+    SignatureScheme,
 };
+
+use super::certificate::{self, Certificate};
 
 /// The standard variable that names a file of root certificates.
 const FILE: &str = "SSL_CERT_FILE";
@@ -40,6 +43,13 @@ pub enum CaFileError {
         path: PathBuf,
     },
 }
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "it has no alternative names, so the CA that signed it must itself be trusted; add that intermediate CA to \
+     --net-ca FILE, or issue the certificate with a subjectAltName"
+)]
+struct IndirectIssuer;
 
 /// The parser's own messages print the file's text as lists of numbers.
 fn describe_pem_error(error: &pem::Error) -> String {
@@ -134,6 +144,9 @@ fn system_authorities() -> Vec<CertificateDer<'static>> {
 /// Standard WebPKI verification, which also accepts a server certificate that is itself trusted, byte for byte.
 ///
 /// `openssl req -x509` marks its self-signed certificates as CAs, and WebPKI refuses a CA as a server certificate.
+///
+/// A certificate of version 1, or one with only a common name, must be trusted or come directly from a trusted CA,
+/// because WebPKI could not check a chain's constraints against it.
 #[derive(Debug)]
 struct Verifier {
     roots: RootCertStore,
@@ -150,8 +163,32 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let parsed = ParsedCertificate::try_from(end_entity)?;
         let is_trusted = self.trusted.iter().any(|it| it[..] == end_entity[..]);
+        let fields = Certificate::parse(end_entity).ok_or(CertificateError::BadEncoding)?;
+        let check_common_name = || {
+            if !is_trusted
+                && !self
+                    .roots
+                    .roots
+                    .iter()
+                    .any(|root| fields.is_issued_by(root))
+            {
+                Err(match intermediates {
+                    [] => CertificateError::UnknownIssuer,
+                    _ => CertificateError::Other(OtherError(Arc::new(IndirectIssuer))),
+                })
+            } else if fields.has_common_name(server_name) {
+                Ok(())
+            } else {
+                Err(CertificateError::NotValidForName)
+            }
+        };
+        if fields.is_version_1 {
+            fields.check_validity(now)?;
+            check_common_name()?;
+            return Ok(ServerCertVerified::assertion());
+        }
+        let parsed = ParsedCertificate::try_from(end_entity)?;
         let chain = verify_server_cert_signed_by_trust_anchor(
             &parsed,
             &self.roots,
@@ -170,9 +207,7 @@ impl ServerCertVerifier for Verifier {
             Err(Error::InvalidCertificate(CertificateError::NotValidForNameContext {
                 presented,
                 ..
-            })) if is_trusted
-                && presented.is_empty()
-                && has_common_name(end_entity, server_name) => {}
+            })) if presented.is_empty() => check_common_name()?,
             name => name?,
         }
         Ok(ServerCertVerified::assertion())
@@ -184,7 +219,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
+        certificate::verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -193,35 +228,10 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
+        certificate::verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
     }
-}
-
-/// Whether the subject's common name is the server's DNS name. `openssl req -x509` writes no alternative names by default.
-fn has_common_name(certificate: &CertificateDer<'_>, server_name: &ServerName<'_>) -> bool {
-    /// The DER encoding of the object identifier 2.5.4.3.
-    const COMMON_NAME: [u8; 5] = [0x06, 0x03, 0x55, 0x04, 0x03];
-    const UTF8_STRING: u8 = 0x0c;
-    const PRINTABLE_STRING: u8 = 0x13;
-    let ServerName::DnsName(name) = server_name else {
-        return false;
-    };
-    // A trust anchor is the only way in which rustls exposes a certificate's subject.
-    let mut store = RootCertStore::empty();
-    store.add_parsable_certificates([certificate.clone()]);
-    store.roots.iter().any(|anchor| {
-        let subject: &[u8] = &anchor.subject;
-        memchr::memmem::find_iter(subject, &COMMON_NAME).any(|at| {
-            match &subject[at + COMMON_NAME.len()..] {
-                [UTF8_STRING | PRINTABLE_STRING, length @ 0..0x80, rest @ ..] => rest
-                    .get(..usize::from(*length))
-                    .is_some_and(|value| value.eq_ignore_ascii_case(name.as_ref().as_bytes())),
-                _ => false,
-            }
-        })
-    })
 }

@@ -293,6 +293,10 @@ fn tcp_connector() -> HttpConnector {
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
     connector.set_nodelay(true);
+    let keepalive = super::keepalive::Keepalive::default();
+    connector.set_keepalive(Some(Duration::from_secs(keepalive.idle_secs.into())));
+    connector.set_keepalive_interval(Some(Duration::from_secs(keepalive.interval_secs.into())));
+    connector.set_keepalive_retries(Some(keepalive.probes));
     connector
 }
 

@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use axum::http::header::{HOST, PROXY_AUTHORIZATION};
 use axum::http::{Method, Request, StatusCode};
+use common::net::keepalive::Keepalive;
 use common::net::proxy::{Proxies, Proxy};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -16,6 +17,7 @@ use url::Host;
 
 use super::connection::{Connection, send_upgrade};
 use super::fault;
+use super::peer_socket::PeerSocket;
 use super::sockets::Sockets;
 use super::tls::Tls;
 use super::upload::Upload;
@@ -49,8 +51,7 @@ struct Route {
     wire: Transport,
     /// Set if requests are sent to a forward proxy rather than through a tunnel. Holds the proxy's credentials.
     proxy: Option<Proxy>,
-    /// The destination's address, unless a proxy has resolved its name.
-    address: Option<IpAddr>,
+    socket: PeerSocket,
 }
 
 impl Connector {
@@ -104,9 +105,9 @@ impl Connector {
         &self,
         to: &Destination,
         permit: &Permit,
-    ) -> Result<(Transport, Option<IpAddr>), Failure> {
+    ) -> Result<(Transport, PeerSocket), Failure> {
         let route = self.with_timeout(to, self.route(to, permit, true)).await?;
-        Ok((route.wire, route.address))
+        Ok((route.wire, route.socket))
     }
 
     async fn with_timeout<T>(
@@ -153,8 +154,9 @@ impl Connector {
             let stream = self.dial(found, to.port, &to.host, Some(permit)).await?;
             let peer = stream.peer_addr();
             let peer = peer.map_err(|error| fault::of_connect(&error, &to.host, to.port))?;
+            let (stream, socket) = PeerSocket::share(stream, Some(peer.ip()));
             return Ok(Route {
-                address: Some(peer.ip()),
+                socket,
                 wire: Box::new(stream),
                 proxy: None,
             });
@@ -165,6 +167,7 @@ impl Connector {
         permit.check_proxy()?;
         let found = self.addresses(&proxy.host).await?;
         let stream = self.dial(found, proxy.port, &proxy.host, None).await?;
+        let (stream, socket) = PeerSocket::share(stream, to.address());
         let mut wire: Transport = Box::new(stream);
         if proxy.is_secure {
             let secure = self.tls.secure(wire, &proxy.host, false).await;
@@ -177,7 +180,7 @@ impl Connector {
         Ok(Route {
             wire,
             proxy: Some(proxy).filter(|_| !is_tunnel),
-            address: to.address(),
+            socket,
         })
     }
 
@@ -269,20 +272,21 @@ impl Connector {
                 }
             };
             tokio::select! {
-                done = attempts.next() => match done {
-                    Some(Ok(stream)) => {
-                        // Disable Nagle's algorithm for small requests. If this fails, the connection is only slower.
-                        let _ = stream.set_nodelay(true);
-                        return Ok(stream);
-                    }
-                    Some(Err(failed)) => error = Some(failed),
-                    None => {
-                        let error = error.unwrap_or_else(|| io::ErrorKind::NotFound.into());
-                        return Err(fault::of_connect(&error, host, port));
-                    }
-                },
-                () = timeout => {}
-            }
+                            done = attempts.next() => match done {
+                                Some(Ok(stream)) => {
+                                    // Disable Nagle's algorithm for small requests. If this fails, the connection is only slower.
+                                    let _ = stream.set_nodelay(true);
+            let _ = Keepalive::default().apply(&stream);
+                                    return Ok(stream);
+                                }
+                                Some(Err(failed)) => error = Some(failed),
+                                None => {
+                                    let error = error.unwrap_or_else(|| io::ErrorKind::NotFound.into());
+                                    return Err(fault::of_connect(&error, host, port));
+                                }
+                            },
+                            () = timeout => {}
+                        }
         }
     }
 }

@@ -60,6 +60,10 @@ pub fn describe_certificate_error(fault: &CertificateError) -> String {
         CertificateError::Other(other) if other.to_string().contains("CaUsedAsEndEntity") => {
             "it is a CA certificate that the node does not trust; --net-ca FILE adds it".to_owned()
         }
+        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+            "it is not valid yet; check the clocks".to_owned()
+        }
+        CertificateError::Other(other) => other.to_string(),
         fault => fault.to_string(),
     }
 }

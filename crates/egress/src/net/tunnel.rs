@@ -1,20 +1,18 @@
 //! Raw connections, for the proxy of shell commands and for TCP.
 
 use std::io;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use common::net::proxy::Proxy;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::rustls::client::danger::ServerCertVerifier;
 
-use super::{Net, Transport};
+use super::{Net, PeerSocket, Transport};
 use crate::Failure;
 use crate::policy::{Destination, Permit};
 
 impl Net {
-    /// Opens a TCP stream under the same address checks as `fetch`. Also returns the destination's address, unless a
-    /// proxy has resolved its name.
+    /// Opens a TCP stream under the same address checks as `fetch`.
     ///
     /// # Errors
     /// The address is denied; DNS, TCP or the node's own proxy fails; or the connect timeout expires.
@@ -22,7 +20,7 @@ impl Net {
         &self,
         to: &Destination,
         permit: &Permit,
-    ) -> Result<(Transport, Option<IpAddr>), Failure> {
+    ) -> Result<(Transport, PeerSocket), Failure> {
         self.0.connector.open_tcp(to, permit).await
     }
 

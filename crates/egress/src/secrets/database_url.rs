@@ -10,6 +10,28 @@ use crate::policy::Destination;
 /// The characters that are escaped in a user name.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-').remove(b'.');
 
+/// Names of the system's root certificates, which the node trusts anyway.
+const SYSTEM_ROOTS: [&str; 4] = [
+    "system",
+    "/etc/ssl/cert.pem",
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+];
+/// Parameters that ask for what the node does anyway.
+const USUAL_SETTINGS: [(&str, &str); 11] = [
+    ("allownativepasswords", "true"),
+    ("ssl_disabled", "false"),
+    ("ssl_max_protocol_version", "tlsv1.3"),
+    ("ssl_min_protocol_version", "tlsv1"),
+    ("ssl_min_protocol_version", "tlsv1.1"),
+    ("ssl_min_protocol_version", "tlsv1.2"),
+    ("sslcertmode", "allow"),
+    ("sslcertmode", "disable"),
+    ("sslcompression", "0"),
+    ("sslnegotiation", "postgres"),
+    ("sslsni", "1"),
+];
+
 /// The protocols in which the node can log in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DatabaseKind {
@@ -60,8 +82,8 @@ pub enum Encryption {
     Verified,
 }
 
-/// Why a value is not a database's URL. No message has any part of the value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+/// Why a value is not a database's URL. No message has any part of the value but a parameter's name.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DatabaseUrlError {
     /// The text does not parse, or parses in a way that suggests an unescaped password.
     #[error(
@@ -79,15 +101,19 @@ pub enum DatabaseUrlError {
     NoUser,
     /// The TLS mode is unknown.
     #[error(
-        "the URL has an unknown TLS setting: use `sslmode` with verify-full, require, no-verify or disable"
+        "the URL has an unknown TLS setting: use `sslmode` with verify-full, require, no-verify or disable; \
+         `sslnegotiation=direct` needs one of the first three"
     )]
     TlsMode,
     /// The URL has a parameter that the node cannot honour.
     #[error(
-        "the URL's parameters name a host, a port, a file or a client certificate, which the node does not use: remove \
-         them, and pass a private CA with --net-ca FILE"
+        "the node cannot honour the URL's parameter `{name}`: remove it. The node takes the server from before the path, \
+         TLS from `sslmode`, and a private CA from --net-ca FILE, and has no client certificate"
     )]
-    Parameter,
+    Parameter {
+        /// The parameter, or an ellipsis if it could be the rest of an unescaped password.
+        name: String,
+    },
     /// `require_auth` or `channel_binding` has an unknown value.
     #[error(
         "the URL has an unknown login setting: `channel_binding` takes require, prefer or disable, and `require_auth` \
@@ -119,6 +145,8 @@ pub struct DatabaseUrl {
     pub database: String,
     /// How the connection is protected.
     pub encryption: Encryption,
+    /// Whether PostgreSQL gets a TLS handshake at once, without a request for it.
+    pub starts_with_tls: bool,
     /// Whether PostgreSQL's login must be bound to the TLS connection.
     pub requires_channel_binding: bool,
     /// The methods with which the node may log in to PostgreSQL.
@@ -169,6 +197,7 @@ impl DatabaseUrl {
             } else {
                 Encryption::Verified
             },
+            starts_with_tls: false,
             requires_channel_binding: false,
             auth_methods: AuthMethods::default(),
             suffix: url.path().to_owned(),
@@ -182,6 +211,9 @@ impl DatabaseUrl {
                 separator = '&';
             }
         }
+        if parsed.starts_with_tls && parsed.encryption == Encryption::None {
+            return Err(DatabaseUrlError::TlsMode);
+        }
         if parsed.user.is_empty() && kind != DatabaseKind::Redis {
             return Err(DatabaseUrlError::NoUser);
         }
@@ -192,6 +224,9 @@ impl DatabaseUrl {
     fn apply_parameter(&mut self, name: &str, value: String) -> Result<bool, DatabaseUrlError> {
         let is_postgres = self.kind == DatabaseKind::Postgres;
         let unenforceable = |name| Err(DatabaseUrlError::Unenforceable { name });
+        let setting = value.to_ascii_lowercase();
+        let is_on = ["true", "1", "required", "cert_required"].contains(&setting.as_str());
+        let is_server = ["host", "hostaddr", "port", "socket", "unix_socket"].contains(&name);
         match name {
             "user" | "username" => self.user = value,
             "password" | "pwd" => self.password = value.into(),
@@ -219,12 +254,34 @@ impl DatabaseUrl {
                     self.encryption = Encryption::Verified;
                 }
             }
-            "sslrootcert" if value == "system" => self.encryption = Encryption::Verified,
-            "host" | "hostaddr" | "port" | "socket" | "unix_socket" => {
-                return Err(DatabaseUrlError::Parameter);
+            "sslrootcert" | "ssl_ca" | "ssl-ca" | "ssl_ca_certs"
+                if SYSTEM_ROOTS.contains(&value.as_str()) =>
+            {
+                self.encryption = Encryption::Verified;
             }
-            _ if name.contains("ssl") || name.contains("tls") || name.contains("pass") => {
-                return Err(DatabaseUrlError::Parameter);
+            "ssl_cert_reqs" | "ssl_check_hostname" | "ssl_verify_cert" | "ssl_verify_identity"
+                if is_on =>
+            {
+                self.encryption = Encryption::Verified;
+            }
+            "ssl_cert_reqs" if setting == "none" || setting == "cert_none" => {
+                self.encryption = Encryption::Unverified
+            }
+            "ssl_disabled" if is_on => self.encryption = Encryption::None,
+            "sslnegotiation" if is_postgres && setting == "direct" => {
+                self.starts_with_tls = true;
+            }
+            _ if USUAL_SETTINGS.contains(&(name, setting.as_str())) => {}
+            _ if is_server
+                || name.contains("ssl")
+                || name.contains("tls")
+                || name.contains("pass") =>
+            {
+                let is_letter =
+                    |byte: u8| byte.is_ascii_lowercase() || byte == b'_' || byte == b'-';
+                let is_name = !value.is_empty() && name.bytes().all(is_letter);
+                let name = if is_name { name } else { "…" }.to_owned();
+                return Err(DatabaseUrlError::Parameter { name });
             }
             _ => return Ok(false),
         }
@@ -274,7 +331,10 @@ fn encryption(mode: &str) -> Result<Encryption, DatabaseUrlError> {
         "disable" | "disabled" | "false" | "0" => Ok(Encryption::None),
         // mysql2 takes its options as JSON.
         r#"{"rejectunauthorized":true}"# => Ok(Encryption::Verified),
-        "no-verify" | r#"{"rejectunauthorized":false}"# => Ok(Encryption::Unverified),
+        "no-verify"
+        | "skip-verify"
+        | "accept-invalid-certs"
+        | r#"{"rejectunauthorized":false}"# => Ok(Encryption::Unverified),
         "verify-full" | "verify-identity" | "verify-ca" | "require" | "required" | "prefer"
         | "preferred" | "strict" | "true" | "1" => Ok(Encryption::Verified),
         _ => Err(DatabaseUrlError::TlsMode),
@@ -339,6 +399,26 @@ mod tests {
                 r#"mysql://a:b@127.0.0.1/c?ssl={"rejectUnauthorized":true}"#,
                 Encryption::Verified,
             ),
+            (
+                "postgres://a:b@db/c?sslmode=verify-full&sslrootcert=system&sslnegotiation=direct",
+                Encryption::Verified,
+            ),
+            (
+                "postgres://a:b@db/c?sslsni=1&sslcompression=0&ssl_min_protocol_version=TLSv1.2",
+                Encryption::Verified,
+            ),
+            (
+                "mysql://a:b@127.0.0.1/c?ssl_ca=/etc/ssl/cert.pem&ssl_verify_identity=true",
+                Encryption::Verified,
+            ),
+            (
+                "mysql://a:b@db/c?sslaccept=accept_invalid_certs",
+                Encryption::Unverified,
+            ),
+            (
+                "rediss://:b@db?ssl_cert_reqs=CERT_NONE",
+                Encryption::Unverified,
+            ),
             ("postgres://a:b@[::1]/c", Encryption::None),
             ("postgres://a:b@10.0.0.1/c", Encryption::Verified),
             ("postgres://a:b@[fd00::1]/c", Encryption::Verified),
@@ -361,7 +441,10 @@ mod tests {
 
     #[test]
     fn rejects_what_could_expose_a_password_or_be_ignored() {
-        use DatabaseUrlError::{AuthSetting, Malformed, NoUser, Parameter, Scheme, TlsMode};
+        use DatabaseUrlError::{AuthSetting, Malformed, NoUser, Scheme, TlsMode};
+        let parameter = |name: &str| DatabaseUrlError::Parameter {
+            name: name.to_owned(),
+        };
         let unenforceable = |name| DatabaseUrlError::Unenforceable { name };
         for (text, expected) in [
             ("postgres://app:12/34@db/shop", Malformed),
@@ -393,9 +476,24 @@ mod tests {
             ),
             ("postgres://db/shop", NoUser),
             ("postgres://app:a@db/shop?sslmode=allow", TlsMode),
-            ("postgres://app:a@db/shop?sslrootcert=/ca.pem", Parameter),
-            ("postgres://app:a@db/shop?sslpassword=a", Parameter),
-            ("postgres://app:a@db/shop?host=other", Parameter),
+            (
+                "postgres://app:a@db/shop?sslrootcert=/ca.pem",
+                parameter("sslrootcert"),
+            ),
+            (
+                "postgres://app:a@db/shop?sslpassword=a",
+                parameter("sslpassword"),
+            ),
+            ("postgres://app:a@db/shop?host=other", parameter("host")),
+            ("postgres://app:a@db/shop?sslsni=0", parameter("sslsni")),
+            (
+                "postgres://app@db/shop?password=my&passphrase",
+                parameter("…"),
+            ),
+            (
+                "postgres://app:a@db/?sslnegotiation=direct&sslmode=disable",
+                TlsMode,
+            ),
         ] {
             assert_eq!(DatabaseUrl::parse(text).err(), Some(expected), "{text}");
         }

@@ -1,8 +1,7 @@
 //! The channel binding `tls-server-end-point` (RFC 5929): a certificate's hash, by the function of its signature.
 
+use common::net::certificate::split_element;
 use sha2::{Digest as _, Sha256, Sha384, Sha512};
-
-use crate::certificate::split_element;
 
 /// The object identifiers of RSA and ECDSA signatures with SHA-384 and with SHA-512.
 const WITH_SHA384: [&[u8]; 2] = [

@@ -1,6 +1,7 @@
 //! Logs in to a database for a client that has no password, and then relays bytes.
 //!
-//! * `postgres`, `mysql`, `redis`: the handshakes. `mysql_packets` and `mysql_passwords` serve `mysql`.
+//! * `postgres`, `mysql`, `redis`: the handshakes. `mysql_packets` and `mysql_passwords` serve `mysql`, and `scram`
+//!   serves `postgres`.
 //! * `peer`: bounded reads from the client and the server, both of which are untrusted.
 //! * `mask`: hides the password in what the server sends.
 //! * `certificate_hash`: the hash of a certificate that binds a login to its TLS connection.
@@ -13,6 +14,7 @@ mod mysql_passwords;
 mod peer;
 mod postgres;
 mod redis;
+mod scram;
 #[cfg(test)]
 mod tests;
 
@@ -99,13 +101,11 @@ impl<'a> Upstream<'a> {
     async fn start_tls(&mut self) -> Result<(), LoginError> {
         let to = &self.url().destination;
         let stream = self.peer.take_stream()?;
-        let secured = Box::pin(tls::handshake(
-            self.egress,
-            stream,
-            to,
-            TlsOptions::default(),
-        ))
-        .await;
+        let mut options = TlsOptions::default();
+        if self.url().starts_with_tls {
+            options.alpn.push("postgresql".to_owned());
+        }
+        let secured = Box::pin(tls::handshake(self.egress, stream, to, options)).await;
         let (stream, session) = secured.map_err(LoginError::Other)?;
         let other_name = || "it was issued for a different host name".to_owned();
         let problem = session.problem.map(|problem| problem.message);

@@ -1,17 +1,17 @@
 //! The login to PostgreSQL. The client's startup message goes to the server under the URL's user, the node answers the
 //! server's challenges, and the client gets only the outcome.
 
+use aws_lc_rs::constant_time::verify_slices_are_equal;
 use base::erased::spawn_blocking;
 use bytes::{Bytes, BytesMut};
 use egress::secrets::AuthMethod;
 use postgres_protocol::authentication::md5_hash;
-use postgres_protocol::authentication::sasl::{
-    ChannelBinding, SCRAM_SHA_256, SCRAM_SHA_256_PLUS, ScramSha256,
-};
+use postgres_protocol::authentication::sasl::{SCRAM_SHA_256, SCRAM_SHA_256_PLUS};
 use postgres_protocol::message::backend::Message;
 use postgres_protocol::message::frontend;
 
 use super::peer::Peer;
+use super::scram::Exchange;
 use super::{ClientKind, LoginError, Upstream, certificate_hash};
 
 // What takes the place of the protocol version in the other first messages.
@@ -27,7 +27,15 @@ pub(super) async fn log_in(
     server: &mut Upstream<'_>,
 ) -> Result<(), LoginError> {
     let (version, body) = read_startup(client, kind).await?;
-    if server.wants_tls() {
+    if server.url().starts_with_tls {
+        server.start_tls().await.map_err(|error| match error {
+            LoginError::Other(mut failure) => {
+                failure.message += ". `sslnegotiation=direct` needs PostgreSQL 17 or later";
+                LoginError::Other(failure)
+            }
+            other => other,
+        })?;
+    } else if server.wants_tls() {
         server.peer.send(&first_message(SSL_REQUEST, &[])).await?;
         if server.peer.take_array().await? != *b"S" {
             return Err(Upstream::lacks_tls());
@@ -96,7 +104,8 @@ fn parameters_for(server: &Upstream<'_>, body: &[u8]) -> Result<Vec<u8>, LoginEr
 /// The progress of SCRAM, in which the server must also prove that it knows the password.
 enum Scram {
     Unused,
-    Started(Box<ScramSha256>),
+    Started(Exchange),
+    Answered { expected_proof: String },
     Finished,
 }
 
@@ -145,32 +154,36 @@ async fn authenticate(client: &mut Peer, server: &mut Upstream<'_>) -> Result<()
             }
             (Some(Message::AuthenticationSasl(_)), Scram::Unused) => {
                 let (mechanism, started) = start_scram(server, &body)?;
-                frontend::sasl_initial_response(mechanism, started.message(), &mut reply)
-                    .map_err(malformed)?;
-                scram = Scram::Started(Box::new(started));
-            }
-            (Some(Message::AuthenticationSaslContinue(challenge)), Scram::Started(mut started)) => {
-                // The server chooses the cost of this, within the library's limit.
-                let updated =
-                    spawn_blocking(move || started.update(challenge.data()).map(|()| started))
-                        .await;
-                let started = updated
-                    .map_err(std::io::Error::other)
-                    .flatten()
-                    .map_err(malformed)?;
-                frontend::sasl_response(started.message(), &mut reply).map_err(malformed)?;
+                frontend::sasl_initial_response(
+                    mechanism,
+                    started.first_message().as_bytes(),
+                    &mut reply,
+                )
+                .map_err(malformed)?;
                 scram = Scram::Started(started);
             }
-            (Some(Message::AuthenticationSaslFinal(proof)), Scram::Started(mut started)) => {
+            (Some(Message::AuthenticationSaslContinue(challenge)), Scram::Started(started)) => {
+                let response = spawn_blocking(move || started.respond(challenge.data())).await;
+                let response = response
+                    .map_err(std::io::Error::other)
+                    .map_err(malformed)??;
+                frontend::sasl_response(response.message.as_bytes(), &mut reply)
+                    .map_err(malformed)?;
+                scram = Scram::Answered {
+                    expected_proof: response.expected_proof,
+                };
+            }
+            (Some(Message::AuthenticationSaslFinal(proof)), Scram::Answered { expected_proof }) => {
                 let unproven = |_| {
                     LoginError::Failed(
                         "the server has not proved that it knows the password".to_owned(),
                     )
                 };
-                started.finish(proof.data()).map_err(unproven)?;
+                verify_slices_are_equal(proof.data(), expected_proof.as_bytes())
+                    .map_err(unproven)?;
                 scram = Scram::Finished;
             }
-            (_, Scram::Started(_) | Scram::Finished) => {
+            (_, Scram::Started(_) | Scram::Answered { .. } | Scram::Finished) => {
                 return Err(LoginError::malformed("the server's part of SCRAM"));
             }
             _ if url.requires_channel_binding => return Err(lacks_channel_binding()),
@@ -207,7 +220,7 @@ fn redact_fields(server: &Upstream<'_>, body: &[u8]) -> Vec<u8> {
 fn start_scram(
     server: &Upstream<'_>,
     offer: &[u8],
-) -> Result<(&'static str, ScramSha256), LoginError> {
+) -> Result<(&'static str, Exchange), LoginError> {
     let names = offer.get(4..).unwrap_or_default();
     let is_offered = |name: &str| {
         names
@@ -220,16 +233,16 @@ fn start_scram(
             .as_ref()
             .filter(|_| is_offered(SCRAM_SHA_256_PLUS));
         let hash = certificate_hash(certificate.ok_or_else(lacks_channel_binding)?);
-        (
-            SCRAM_SHA_256_PLUS,
-            ChannelBinding::tls_server_end_point(hash),
-        )
+        (SCRAM_SHA_256_PLUS, Some(hash))
     } else if is_offered(SCRAM_SHA_256) {
-        (SCRAM_SHA_256, ChannelBinding::unsupported())
+        (SCRAM_SHA_256, None)
     } else {
         return Err(unsupported_method());
     };
-    Ok((mechanism, ScramSha256::new(server.password(), binding)))
+    Ok((
+        mechanism,
+        Exchange::new(server.url().password.reveal(), binding),
+    ))
 }
 
 fn lacks_channel_binding() -> LoginError {

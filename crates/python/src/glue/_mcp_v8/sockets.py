@@ -1,6 +1,7 @@
 """Connects `socket.socket` to the node's TCP connections, for the hosts that a `tcp://` entry or a login allows."""
 
 import errno
+import json
 import os
 import socket
 from collections.abc import Buffer, Callable
@@ -20,6 +21,8 @@ ERRORS_BY_CODE = {
     "network_denied": errno.EACCES,
     "login_failed": errno.ECONNREFUSED,
 }
+# TCP_KEEPIDLE, TCP_KEEPINTVL and TCP_KEEPCNT.
+KEEPALIVE_TIMES = {4: "idle_secs", 5: "interval_secs", 6: "probes"}
 LOOPBACK = "127.0.0.1"
 
 type Address = tuple[str, int]
@@ -156,6 +159,7 @@ def connect(sock: socket.socket, address: Any) -> None:
         stream.handle.close()
         raise
     streams[sock] = stream
+    _send_keepalive(sock)
 
 
 def connect_ex(sock: socket.socket, address: Any) -> int:
@@ -202,8 +206,22 @@ def shutdown(sock: socket.socket, how: int) -> None:
 
 
 def setsockopt(sock: socket.socket, level: int, option: int, value: object, _length: int = 0) -> None:
-    """The node sets the options of its own connections, so these are only remembered."""
+    """The node applies the options for keepalive. The others are only remembered."""
     _options.setdefault(sock, {})[level, option] = value
+    _send_keepalive(sock)
+
+
+def _send_keepalive(sock: socket.socket) -> None:
+    settings: dict[str, int] = {}
+    for (level, option), value in _options.get(sock, {}).items():
+        number = int.from_bytes(value, "little") if isinstance(value, bytes) else value
+        if (level, option) == (socket.SOL_SOCKET, socket.SO_KEEPALIVE):
+            settings["is_on"] = bool(number)
+        elif level == socket.IPPROTO_TCP and option in KEEPALIVE_TIMES and isinstance(number, int):
+            settings[KEEPALIVE_TIMES[option]] = number
+    # Engines up to 0.7.0 lack the method.
+    if settings and (stream := streams.get(sock)) is not None and hasattr(stream.handle, "setKeepalive"):
+        stream.handle.setKeepalive(json.dumps(settings))
 
 
 def getsockopt(sock: socket.socket, level: int, option: int, _length: int = 0) -> object:

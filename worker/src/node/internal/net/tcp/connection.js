@@ -92,6 +92,8 @@ class TcpConnection {
   #onSecured = undefined;
   /** The request for TLS is sent, so nothing else may be until the certificate has been accepted. */
   #isHandshaking = false;
+  /** The settings that wait for the connection to open. @type {Net.Keepalive | undefined} */
+  #keepalive = undefined;
 
   /**
    * @param {string} hostname
@@ -173,6 +175,12 @@ class TcpConnection {
     this.#isClosing = true;
     this.#inbox.clear();
     if (isReset || this.#onSecured !== undefined || !this.hasOutput) this.#finish(undefined);
+  }
+
+  /** @param {Net.Keepalive} settings */
+  setKeepalive(settings) {
+    if (this.#onConnected !== undefined) this.#keepalive = settings;
+    else if (this.#end === undefined) ask(TCP, { keepalive: { id: this.id, settings } });
   }
 
   /** @param {boolean} isReferenced */
@@ -313,6 +321,7 @@ class TcpConnection {
       countKeptCalls(1);
       if (onConnected !== undefined) this.lastTrafficMs = nowMs();
       lifetime.add(this);
+      if (onConnected !== undefined && this.#keepalive !== undefined) this.setKeepalive(this.#keepalive);
       this.#requestInput();
     } else {
       this.#finish(reason);

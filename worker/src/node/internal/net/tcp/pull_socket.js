@@ -61,6 +61,11 @@ class PullSocket {
     return bytes;
   }
 
+  /** @param {string} settingsJson */
+  setKeepalive(settingsJson) {
+    this.#connection.setKeepalive(JSON.parse(settingsJson));
+  }
+
   /** @param {Uint8Array} bytes @returns {string} "done", "pending" until it is writable again, or an error code */
   write(bytes) {
     const outcome = this.#connection.write([bytes], () => this.#update(() => (this.#isFull = false)));

@@ -19,6 +19,8 @@ class TCP extends StreamHandle {
   #binding = undefined;
   /** Set if the node holds the connection. @type {{ name: string, connection: Net.TcpConnection } | undefined} */
   #outbound = undefined;
+  /** @type {Net.Keepalive | undefined} */
+  #keepalive = undefined;
   /** The files whose code has created the socket. By the time it connects, they are no longer on the stack. */
   #creators = internal.features().tcp === undefined ? "" : `${host.filesOnStack()}`;
 
@@ -122,6 +124,7 @@ class TCP extends StreamHandle {
       if (error === undefined) this.completeConnect(request);
       else this.fail(error);
     });
+    if (this.#keepalive !== undefined) connection.setKeepalive(this.#keepalive);
     this.#outbound = { name, connection };
     this.#remote = remote;
     this.#local = this.#sourceAddress(remote.address);
@@ -162,12 +165,15 @@ class TCP extends StreamHandle {
     return this.#remote === undefined ? errno("ENOTCONN") : 0;
   }
 
-  // There are no packets, so these options have no effect.
+  // The virtual network has no packets, and the node's sockets never delay theirs.
   setNoDelay() {
     return 0;
   }
 
-  setKeepAlive() {
+  /** @param {boolean} isOn @param {number} idleSecs 0 keeps the earlier value */
+  setKeepAlive(isOn, idleSecs) {
+    this.#keepalive = { is_on: Boolean(isOn), idle_secs: Math.min(Math.max(0, Math.trunc(idleSecs)), 2 ** 31) || this.#keepalive?.idle_secs };
+    this.#outbound?.connection.setKeepalive(this.#keepalive);
     return 0;
   }
 

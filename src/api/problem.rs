@@ -7,6 +7,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use common::error_code::{CallerError, ErrorCode};
 use common::hint::Reader;
+use common::util::shorten;
 use serde::Serialize;
 use serde_json::json;
 use utoipa::ToSchema;
@@ -65,7 +66,7 @@ impl Problem {
             kind: format!("urn:mcp-v8:problem:{code}"),
             title: code.title(),
             status: code.http_status(),
-            detail: detail.into(),
+            detail: shorten::error_message(detail.into()),
             code,
             hint: None,
             field: None,
@@ -78,10 +79,7 @@ impl Problem {
 
     /// Creates an `invalid_request` problem for a field, parameter or header with an invalid value.
     pub fn invalid(field: &str, detail: impl Into<String>) -> Self {
-        Self {
-            field: Some(field.to_owned()),
-            ..Self::new(ErrorCode::InvalidRequest, detail)
-        }
+        Self::new(ErrorCode::InvalidRequest, detail).with_field(Some(field.to_owned()))
     }
 
     /// Adds a hint on how the caller can fix the problem.
@@ -137,7 +135,7 @@ impl Problem {
 
     /// Sets the field that the problem refers to, if any.
     pub fn with_field(mut self, field: Option<String>) -> Self {
-        self.field = field;
+        self.field = field.map(shorten::error_message);
         self
     }
 }
@@ -167,7 +165,7 @@ impl<E: CallerError> From<E> for Problem {
         }
         Self {
             hint: error.hint().map(Cow::Borrowed),
-            field: error.field().map(str::to_owned),
+            field: error.field().map(str::to_owned).map(shorten::error_message),
             errno: error.errno(),
             retry_after_ms: error.retry_after_ms(),
             ..Self::new(code, error.to_string())

@@ -31,22 +31,52 @@ enum CopyLocation {
 }
 
 impl CopyLocation {
-    /// Parses an argument. Text before the first colon is a session name, unless the argument starts with `/` or `.`.
-    fn parse(argument: &str) -> Self {
-        match argument.split_once(':') {
-            _ if argument == "-" => Self::Stream,
-            Some((session, path)) if !session.is_empty() && !argument.starts_with(['/', '.']) => {
-                let path = match path {
-                    "/workspace" => "",
-                    path => path.strip_prefix("/workspace/").unwrap_or(path),
-                };
-                Self::There {
-                    session: session.to_owned(),
-                    path: path.to_owned(),
-                }
-            }
-            _ => Self::Here(argument.into()),
+    /// Returns the readings of an argument. The text before a colon is a session name, unless the argument starts with
+    /// `/` or `.`.
+    fn readings(argument: &str) -> Vec<Self> {
+        if argument == "-" {
+            return vec![Self::Stream];
         }
+        if !argument.contains(':') || argument.starts_with(['/', '.', ':']) {
+            return vec![Self::Here(argument.into())];
+        }
+        let split = |index: usize| {
+            let path = match &argument[index + 1..] {
+                "/workspace" => "",
+                path => path.strip_prefix("/workspace/").unwrap_or(path),
+            };
+            Self::There {
+                session: argument[..index].to_owned(),
+                path: path.to_owned(),
+            }
+        };
+        // An absolute path says where the name ends.
+        match argument
+            .find(":/workspace")
+            .or_else(|| argument.find(":/tmp"))
+        {
+            Some(index) => vec![split(index)],
+            None => argument
+                .match_indices(':')
+                .map(|(index, _)| split(index))
+                .collect(),
+        }
+    }
+
+    /// Parses an argument. Both a name and a path may contain colons, so the sessions that exist decide.
+    async fn resolve(url: &str, argument: &str) -> anyhow::Result<Self> {
+        let mut readings = Self::readings(argument);
+        let mut existing = Vec::new();
+        for (index, reading) in readings.iter().enumerate() {
+            if let (Self::There { session, .. }, 2..) = (reading, readings.len()) {
+                let reply = http_client::call(url, &path(session, ""), None).await?;
+                existing.extend(reply.status.is_success().then_some(index));
+            }
+        }
+        if existing.len() > 1 {
+            bail!("several sessions match {argument:?}; write SESSION:/workspace/PATH");
+        }
+        Ok(readings.swap_remove(existing.first().copied().unwrap_or(0)))
     }
 }
 
@@ -67,7 +97,8 @@ impl<E: Into<anyhow::Error>> From<E> for CopyError {
 /// Copies `from` to `to`. At least one of them must be in a session.
 pub async fn copy(server: &Server, from: &str, to: &str) -> anyhow::Result<Exit> {
     let url = server.url.as_str();
-    let done = match (CopyLocation::parse(from), CopyLocation::parse(to)) {
+    let source = CopyLocation::resolve(url, from).await?;
+    let done = match (source, CopyLocation::resolve(url, to).await?) {
         (
             CopyLocation::There { session, path },
             to @ (CopyLocation::Here(_) | CopyLocation::Stream),
@@ -355,17 +386,14 @@ mod tests {
             session: session.to_owned(),
             path: path.to_owned(),
         };
-        assert_eq!(CopyLocation::parse("s:a/b:c"), there("s", "a/b:c"));
-        assert_eq!(CopyLocation::parse("s:/workspace/a"), there("s", "a"));
-        assert_eq!(CopyLocation::parse("s:"), there("s", ""));
-        assert_eq!(CopyLocation::parse("s:/tmp/a"), there("s", "/tmp/a"));
-        assert_eq!(CopyLocation::parse("-"), CopyLocation::Stream);
+        let read = CopyLocation::readings;
+        assert_eq!(read("s:a/b:c"), [there("s", "a/b:c"), there("s:a/b", "c")]);
+        assert_eq!(read("s:t:/workspace/a:b"), [there("s:t", "a:b")]);
+        assert_eq!(read("s:"), [there("s", "")]);
+        assert_eq!(read("s:/tmp/a"), [there("s", "/tmp/a")]);
+        assert_eq!(read("-"), [CopyLocation::Stream]);
         for here in ["a/b", "./s:a", "/s:a", ":a"] {
-            assert_eq!(
-                CopyLocation::parse(here),
-                CopyLocation::Here(here.into()),
-                "{here}"
-            );
+            assert_eq!(read(here), [CopyLocation::Here(here.into())], "{here}");
         }
     }
 

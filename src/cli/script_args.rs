@@ -1,8 +1,8 @@
 //! The flags of `exec` that apply to bash scripts.
 
-use std::io::Read as _;
+use std::path::Path;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{anyhow, ensure};
 use clap::Args;
 use runs::run::ScriptOptions;
 
@@ -35,23 +35,13 @@ fn assignment(text: &str) -> Result<(String, String), &'static str> {
 impl ScriptArgs {
     /// Reads the input. `source` is the argument that names the code.
     pub fn read(&self, source: Option<&str>) -> anyhow::Result<ScriptOptions> {
-        let stdin = match self.stdin.as_deref() {
-            None => None,
-            Some("-") => {
-                ensure!(
-                    source != Some("-"),
-                    "the script and --stdin cannot both be read from standard input"
-                );
-                let mut bytes = Vec::new();
-                std::io::stdin()
-                    .read_to_end(&mut bytes)
-                    .context("cannot read standard input")?;
-                Some(bytes)
-            }
-            Some(path) => {
-                Some(std::fs::read(path).with_context(|| format!("--stdin: cannot read {path}"))?)
-            }
-        };
+        ensure!(
+            (source, self.stdin.as_deref()) != (Some("-"), Some("-")),
+            "the script and --stdin cannot both be read from standard input"
+        );
+        let path = self.stdin.as_ref().map(Path::new);
+        let stdin = path.map(super::source::read_bytes).transpose();
+        let stdin = stdin.map_err(|error| anyhow!("--stdin: {error}"))?;
         Ok(ScriptOptions {
             stdin: stdin.map(Into::into),
             env: self.env.iter().cloned().collect(),

@@ -316,12 +316,15 @@ impl Sessions {
     }
 
     async fn import(&self, session: &str, file: &Path) -> anyhow::Result<Exit> {
-        let bytes =
-            std::fs::read(file).with_context(|| format!("can't read {}", file.display()))?;
-        let size = bytes.len() as u64;
-        let length = size.to_string();
-        let headers = [("content-length", length.as_str())];
-        let body = progress::upload(io::Cursor::new(bytes), Some(size));
+        let unreadable = || format!("can't read {}", file.display());
+        let source = tokio::fs::File::open(file).await.with_context(unreadable)?;
+        let metadata = source.metadata().await.with_context(unreadable)?;
+        anyhow::ensure!(!metadata.is_dir(), "{}: it is a directory", unreadable());
+        // A pipe has no length.
+        let size = metadata.is_file().then_some(metadata.len());
+        let length = size.map(|size| size.to_string());
+        let headers = Vec::from_iter(length.as_deref().map(|length| ("content-length", length)));
+        let body = progress::upload(source, size);
         let body = Some(("application/octet-stream", body));
         let path = path(session, "/import");
         let response =

@@ -189,7 +189,7 @@ pub enum SessionCommand {
     },
     /// Copy files or whole directories into, out of or between sessions
     ///
-    /// One of FROM and TO must be SESSION:PATH. The other is a second SESSION:PATH, a local path, or - for standard input or output.
+    /// One of FROM and TO must be SESSION:PATH. The other is a second SESSION:PATH, a local path, or - for standard input or output. If a name contains a colon, SESSION:/workspace/PATH is unambiguous.
     Cp {
         #[arg(value_name = "FROM")]
         from: String,

@@ -1,6 +1,6 @@
 //! Reads code and JSON from a command-line argument, a file or standard input.
 
-use std::fs;
+use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,6 +11,9 @@ use common::util::text::NotText;
 use serde_json::value::RawValue;
 
 use super::args::LanguageArg;
+
+/// The most that any server can be set to take as code, as input or as one part of a request.
+const BYTES_MAX: u64 = 64 << 20;
 
 /// Source code and its language.
 #[derive(Debug, PartialEq, Eq)]
@@ -37,6 +40,15 @@ pub enum Error {
         from: String,
         /// The I/O error.
         source: io::Error,
+    },
+    /// The file or standard input exceeds [`BYTES_MAX`].
+    #[error(
+        "{from} has more than {} MiB, which is too much for a request; upload large data with `mcp-v8 session cp`",
+        BYTES_MAX >> 20
+    )]
+    TooLarge {
+        /// The file name, or `standard input`.
+        from: String,
     },
     /// The input is not valid text.
     #[error("{from}: {source}")]
@@ -120,18 +132,35 @@ pub fn json(what: &'static str, argument: Option<String>) -> Result<Option<Arc<R
 }
 
 /// Reads a text file, or standard input if `name` is `-`.
-fn read(name: &str) -> Result<String, Error> {
-    let (bytes, from) = match name {
-        "-" => {
-            let mut bytes = Vec::new();
-            let read = io::stdin().read_to_end(&mut bytes);
-            (read.map(|_| bytes), "standard input".to_owned())
-        }
-        _ => (fs::read(name), name.to_owned()),
+pub fn read(name: &str) -> Result<String, Error> {
+    let path = Path::new(name);
+    text::decode_owned(read_bytes(path)?).map_err(|source| Error::NotText {
+        from: origin(path),
+        source,
+    })
+}
+
+/// Reads a file for a request, or standard input if `path` is `-`.
+pub fn read_bytes(path: &Path) -> Result<Vec<u8>, Error> {
+    let mut bytes = Vec::new();
+    let read = if path == Path::new("-") {
+        io::stdin().take(BYTES_MAX + 1).read_to_end(&mut bytes)
+    } else {
+        File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes))
     };
-    match bytes {
-        Ok(bytes) => text::decode_owned(bytes).map_err(|source| Error::NotText { from, source }),
+    let from = origin(path);
+    match read {
+        Ok(count) if count as u64 > BYTES_MAX => Err(Error::TooLarge { from }),
+        Ok(_) => Ok(bytes),
         Err(source) => Err(Error::Read { from, source }),
+    }
+}
+
+fn origin(path: &Path) -> String {
+    if path == Path::new("-") {
+        "standard input".to_owned()
+    } else {
+        path.display().to_string()
     }
 }
 
@@ -162,6 +191,8 @@ pub fn has_jsx(path: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

@@ -149,7 +149,7 @@ impl CreateArgs {
 
 fn read_file(path: &str) -> anyhow::Result<(FilePath, FileContents)> {
     let target = FilePath::try_from(path.to_owned()).map_err(|error| anyhow!("--file: {error}"))?;
-    let contents = std::fs::read(path).map_err(|error| anyhow!("can't read {path}: {error}"))?;
+    let contents = source::read_bytes(path.as_ref()).map_err(|error| anyhow!("{error}"))?;
     Ok((target, contents.into()))
 }
 

@@ -88,7 +88,10 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
 /// Converts a [`CallerError`] to a gRPC status, with the error code in the metadata.
 fn error_status(error: impl CallerError) -> Status {
     let code = error.code();
-    let mut status = Status::new(code.grpc_code(), error.to_string());
+    let mut status = Status::new(
+        code.grpc_code(),
+        common::util::shorten::error_message(error.to_string()),
+    );
     let mut report = |name, code: ErrorCode| {
         let value = MetadataValue::from_static(code.as_str());
         status.metadata_mut().insert(name, value);

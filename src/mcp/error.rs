@@ -3,6 +3,7 @@
 use common::audit::{AuditNote, Outcome};
 use common::error_code::{CallerError, ErrorCode};
 use common::hint::Reader;
+use common::util::shorten::error_message;
 use rmcp::ErrorData;
 use rmcp::model::{CallToolResult, ContentBlock, ErrorCode as RpcCode, RequestId};
 
@@ -18,7 +19,7 @@ pub(super) struct ToolError {
 
 impl<E: CallerError> From<E> for ToolError {
     fn from(error: E) -> Self {
-        let mut text = format!("{}: {error}", error.code());
+        let mut text = error_message(format!("{}: {error}", error.code()));
         if let Some(hint) = error.hint().and_then(client_view::usable_hint) {
             text.push_str(&format!("\nHint: {hint}"));
         }
@@ -49,7 +50,7 @@ pub(super) fn error_data(error: &impl CallerError) -> ErrorData {
     let rpc = i32::try_from(code.json_rpc_code()).unwrap_or(-32603);
     let hint = error.hint().and_then(client_view::usable_hint);
     let data = serde_json::json!({ "code": code, "hint": hint });
-    ErrorData::new(RpcCode(rpc), error.to_string(), Some(data))
+    ErrorData::new(RpcCode(rpc), error_message(error.to_string()), Some(data))
 }
 
 /// The JSON-RPC response for a tool call whose own response is lost.

@@ -179,6 +179,15 @@ impl McpHandler {
         uri: &str,
         context: &RequestContext<RoleServer>,
     ) -> Result<ReadResourceResponse, ErrorData> {
+        // The errors below quote the URI. The longest path of a file fits, also if all of it is percent-encoded.
+        const URI_BYTES_MAX: usize = 16 << 10;
+        if uri.len() > URI_BYTES_MAX {
+            let message = format!(
+                "the URI has {} bytes, and the limit is {URI_BYTES_MAX}",
+                uri.len()
+            );
+            return Err(ErrorData::invalid_params(message, None));
+        }
         if uri == schemas::URI {
             return Ok(schemas::contents(self.shared.tools.result_schemas()).into());
         }
@@ -539,7 +548,11 @@ impl ServerHandler for McpHandler {
                 let message = format!("the params of {} are not valid", request.method);
                 ErrorData::invalid_params(message, None)
             }
-            _ => ErrorData::new(ErrorCode::METHOD_NOT_FOUND, request.method, None),
+            _ => ErrorData::new(
+                ErrorCode::METHOD_NOT_FOUND,
+                common::util::shorten::error_message(request.method),
+                None,
+            ),
         })
     }
 }

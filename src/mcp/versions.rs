@@ -1,5 +1,6 @@
 //! Adapts tool results for clients of older protocol versions.
 
+use common::util::escape;
 use rmcp::model::{CallToolResult, ContentBlock, ProtocolVersion};
 
 /// Converts a tool result to content that a client of this protocol version accepts.
@@ -15,7 +16,7 @@ pub(super) fn adapt_result(
     }
     for block in &mut result.content {
         if let ContentBlock::ResourceLink(link) = block {
-            let name = link.title.as_ref().unwrap_or(&link.name);
+            let name = escape::single_line(link.title.as_ref().unwrap_or(&link.name));
             *block = ContentBlock::text(format!("{name}: resources/read {}", link.uri));
         }
     }

@@ -2,7 +2,10 @@
 //! some, and a later one can only narrow what an earlier one allows.
 
 use cluster::proto::{HostList, Restrictions};
+use cluster::state::are_host_lists;
 use common::config::RunOptions;
+
+use crate::Error;
 
 /// Maximum number of entries in one `allow_tools` list.
 const TOOL_ENTRIES_MAX: usize = 64;
@@ -100,6 +103,22 @@ impl Allowlists {
             Some(entry) => Err(ToolListError::Entry(entry.clone())),
             None => Ok(()),
         }
+    }
+
+    /// Converts the lists for a session's record, unless the cluster would refuse them.
+    pub(crate) fn into_stored(self) -> Result<Restrictions, Error> {
+        let stored = Restrictions::from(self);
+        for (field, lists) in [
+            ("allow_net", &stored.allow_net),
+            ("allow_tools", &stored.allow_tools),
+        ] {
+            if !are_host_lists(lists) {
+                let reason = "is too long: with the inherited lists, it can have 4 KiB, counting 8 bytes more for each \
+                              entry, and an entry can have 256 bytes; shorten it with patterns that contain *";
+                return Err(Error::Field { field, reason });
+            }
+        }
+        Ok(stored)
     }
 
     /// The lists that a tool must match. A tool's server can reach any host, so host lists without a tool list allow

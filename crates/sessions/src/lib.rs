@@ -111,6 +111,7 @@ pub use self::lock::{
     EarlierRun, MoveNotice, MoveTrigger, RunOutcome, Scope, SessionLock, StatefulRun,
 };
 use self::metrics::SessionMetrics;
+pub use self::ownership::refuse_dot_name;
 pub use self::python_template::{
     PYTHON_BUILD_WAIT_MAX, PYTHON_TEMPLATE, PYTHON_TEMPLATE_PREFIX, PythonError, PythonTemplate,
     second_template_name,

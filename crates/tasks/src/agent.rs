@@ -44,6 +44,7 @@ impl Tasks {
         inner.executions.runs().check(&new.request)?;
         let needs = inner.needs_of(&new.request);
         let (mut command, long) = record::command(&TaskId::of_record(id), new);
+        record::check_options(&command)?;
         super::requirements::add_needs(&mut command, needs);
         if let Some(long) = long {
             let json = serde_json::to_vec(&long).expect("plain data serializes to JSON");

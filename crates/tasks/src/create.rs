@@ -7,7 +7,7 @@ use base::names::is_name;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{Contributors, CreateTask, Reason, Refused};
-use cluster::state::are_labels;
+use cluster::state::{TEXT_BYTES_MAX, are_labels};
 use common::caller::Caller;
 use runs::run::is_idempotency_key;
 use runs::run::program::LOSSES_MAX;
@@ -111,6 +111,7 @@ impl Tasks {
         let when = new.when.clone();
         let needs = inner.needs_of(&new.request);
         let (mut command, long) = record::command(&id, new);
+        record::check_options(&command)?;
         requirements::add_needs(&mut command, needs);
         let mut command = CreateTask {
             request_digest: digest,
@@ -130,6 +131,7 @@ impl Tasks {
                 time_zone,
                 late_ms_max,
             } => {
+                let cron = storable_cron(&cron)?;
                 command.run_at_ms = first_time(&cron, &time_zone, now_ms)?;
                 command.cron = cron;
                 command.time_zone = time_zone;
@@ -253,6 +255,9 @@ impl Tasks {
             let bytes = name.plain().len();
             return Err(sessions::Error::Name { bytes }.into());
         }
+        if let Some(Target::Session(name)) = &request.target {
+            sessions::refuse_dot_name(name.plain())?;
+        }
         let needs_sessions = request.target.is_some() || request.client_tools.is_some();
         if needs_sessions && !self.inner.executions.has_sessions() {
             return Err(sessions::Error::Off.into());
@@ -291,6 +296,22 @@ impl Tasks {
         }
         Ok(())
     }
+}
+
+/// Separates the fields with single spaces, because a record holds no tab or line break.
+fn storable_cron(cron: &str) -> Result<String, Error> {
+    let cron = cron.split_whitespace().collect::<Vec<_>>().join(" ");
+    if cron.len() > TEXT_BYTES_MAX {
+        let reason = format!(
+            "`cron` has {} bytes, and the limit is {TEXT_BYTES_MAX}; use ranges or steps, such as 0-30/2",
+            cron.len()
+        );
+        return Err(Error::Field {
+            field: "cron",
+            reason,
+        });
+    }
+    Ok(cron)
 }
 
 pub(super) fn check_key(key: Option<&str>) -> Result<(), Error> {

@@ -148,6 +148,26 @@ pub(super) fn command(id: &TaskId, new: NewTask) -> (CreateTask, Option<LongRequ
     (command, long)
 }
 
+/// Refuses options that the cluster would not store. Only the lists can be that long.
+pub(super) fn check_options(command: &CreateTask) -> Result<(), Error> {
+    let bytes = command.options.len();
+    if bytes <= TASK_OPTIONS_BYTES_MAX {
+        return Ok(());
+    }
+    let options: TaskOptions = RecordKey::Task(&command.id).json("options", &command.options)?;
+    let list_bytes = |list: Option<Vec<String>>| list.unwrap_or_default().join(",").len();
+    let field = if list_bytes(options.run.allow_tools) > list_bytes(options.run.allow_net) {
+        "allow_tools"
+    } else {
+        "allow_net"
+    };
+    let reason = format!(
+        "`{field}` takes the task's options to {bytes} bytes, and the limit is {TASK_OPTIONS_BYTES_MAX}; shorten the \
+         list with patterns that contain *"
+    );
+    Err(Error::Field { field, reason })
+}
+
 fn options(record: &TaskRecord) -> Result<TaskOptions, Error> {
     match record.options.is_empty() {
         true => Ok(TaskOptions::default()),

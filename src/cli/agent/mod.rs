@@ -13,7 +13,6 @@ use agents::{
     Agent, AgentFork, AgentImage, AgentList, AgentLog, AgentMessage, AgentReport, AgentStatus,
     AppliedChanges, NewAgent, RefreshedWorkspace,
 };
-use anyhow::Context as _;
 use axum::http::Method;
 use runs::workspace::Base64;
 use serde::Serialize;
@@ -46,15 +45,14 @@ fn path(agent: &str, rest: &str) -> String {
 
 fn text_or_stdin(text: String) -> anyhow::Result<String> {
     match text.as_str() {
-        "-" => io::read_to_string(io::stdin()).context("can't read standard input"),
+        "-" => super::source::read("-").map_err(|error| anyhow::anyhow!("{error}")),
         _ => Ok(text),
     }
 }
 
 fn read_images(paths: &[PathBuf]) -> anyhow::Result<Vec<AgentImage>> {
     let images = paths.iter().map(|path| {
-        let bytes =
-            std::fs::read(path).with_context(|| format!("can't read {}", path.display()))?;
+        let bytes = super::source::read_bytes(path).map_err(|error| anyhow::anyhow!("{error}"))?;
         Ok(AgentImage {
             base64: Base64(bytes.into()),
         })

@@ -172,6 +172,7 @@ impl Tools {
         if self.get(name).is_none() {
             let message =
                 format!("there is no tool {name}; use tools/list to see the available tools");
+            let message = common::util::shorten::error_message(message);
             return Err(ErrorData::invalid_params(message, None));
         }
         let arguments = match name {

@@ -6,11 +6,14 @@ use axum::body::{Body, Bytes, to_bytes};
 use axum::http::{StatusCode, header};
 use axum::response::Response;
 use common::hint::Reader;
-use common::util::{json_text, reserved_key, text};
+use common::util::{json_text, reserved_key, shorten, text};
 use rmcp::model::{ErrorData, JsonRpcError, RequestId};
 use serde::Deserialize;
 use serde_json::error::Category;
 use wire::{JsonKind, LARGE_BODY_HINT, check_names};
+
+/// The deepest nesting that `serde_json` parses.
+const DEPTH_MAX: usize = 127;
 
 /// The two fields of a JSON-RPC message that a transport needs.
 ///
@@ -37,7 +40,8 @@ impl<'a> Envelope<'a> {
         }
         serde_json::from_slice(body).map_err(|error| match error.classify() {
             Category::Data => {
-                ErrorData::invalid_request(format!("not a JSON-RPC message: {error}"), None)
+                let message = format!("not a JSON-RPC message: {error}");
+                ErrorData::invalid_request(shorten::error_message(message), None)
             }
             Category::Syntax | Category::Eof | Category::Io => {
                 ErrorData::parse_error(format!("the body is not valid JSON: {error}"), None)
@@ -97,18 +101,41 @@ pub(super) async fn read_utf8_body(body: Body, bytes_max: usize) -> Result<Bytes
     }
 }
 
-/// Refuses a message that has the reserved key, or whose names would lose a lone surrogate. The error carries the
-/// request id, if known.
+/// Refuses a message that is too deep for the SDK, has the reserved key, or whose names would lose a lone surrogate.
+/// The error carries the request id, if known.
 pub(super) fn require_valid_names(text: &str) -> Result<(), (Option<RequestId>, ErrorData)> {
     let refusal = |message: String| {
         let text = json_text::for_serde(text);
         let id = Envelope::parse(text.as_bytes())
             .ok()
             .and_then(|envelope| envelope.id);
-        (id, ErrorData::invalid_params(message, None))
+        (
+            id,
+            ErrorData::invalid_params(shorten::error_message(message), None),
+        )
     };
+    if is_too_deep(text.as_bytes()) {
+        return Err(refusal(format!(
+            "the message is nested more than {DEPTH_MAX} levels deep; pass such a value as a string of JSON, and \
+             parse it in the code"
+        )));
+    }
     reserved_key::check(text).map_err(|error| refusal(error.to_string()))?;
     check_names(text, JsonKind::McpMessage).map_err(|error| refusal(error.to_string()))
+}
+
+fn is_too_deep(json: &[u8]) -> bool {
+    let (mut position, mut depth) = (0, 0_usize);
+    while let Some(byte) = json.get(position).filter(|_| depth <= DEPTH_MAX) {
+        position += 1;
+        match byte {
+            b'{' | b'[' => depth += 1,
+            b'}' | b']' => depth = depth.saturating_sub(1),
+            b'"' => position = json_text::string_end(json, position).unwrap_or(json.len()),
+            _ => {}
+        }
+    }
+    depth > DEPTH_MAX
 }
 
 /// Returns the error for a body that is valid JSON but not a JSON-RPC message.

@@ -34,7 +34,7 @@ pub const REPORT_BYTES_MAX: usize = 32 * 1024;
 pub const PACKS_MAX: usize = 16_384;
 
 /// Maximum length of a principal, address, version or idempotency key, in bytes.
-const TEXT_BYTES_MAX: usize = 256;
+pub const TEXT_BYTES_MAX: usize = 256;
 /// Maximum length of a label's name or value, in bytes.
 const LABEL_BYTES_MAX: usize = 64;
 /// Maximum length of an engine's V8 flags, in bytes.
@@ -54,7 +54,7 @@ const ATTEMPTS_MAX: u32 = 1000;
 const HOST_LISTS_BYTES_MAX: usize = 4 * 1024;
 
 /// Validates a session's host allowlists, including any inherited from the session it was forked from.
-pub(super) fn host_lists(lists: &[crate::proto::HostList]) -> bool {
+pub fn host_lists(lists: &[crate::proto::HostList]) -> bool {
     let hosts = lists.iter().flat_map(|list| &list.hosts);
     let fit = hosts.clone().all(|host| text(host));
     fit && hosts.map(|host| host.len() + 8).sum::<usize>() + 8 * lists.len() <= HOST_LISTS_BYTES_MAX

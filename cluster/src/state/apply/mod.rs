@@ -63,7 +63,8 @@ pub use self::idempotency::KEY_TTL_MS;
 pub use self::limits::{
     CAPABILITIES_MAX, CODE_BYTES_MAX, DELTA_BYTES_MAX, ID_BYTES_MAX, LABELS_MAX, PACKS_MAX,
     REPLY_BYTES_MAX, REPORT_BYTES_MAX, SETTING_VALUE_BYTES_MAX, TAG_VALUE_BYTES_MAX,
-    TASK_INPUT_BYTES_MAX, TASK_OPTIONS_BYTES_MAX, TASK_REQUEST_BYTES_MAX, labels as are_labels,
+    TASK_INPUT_BYTES_MAX, TASK_OPTIONS_BYTES_MAX, TASK_REQUEST_BYTES_MAX, TEXT_BYTES_MAX,
+    host_lists as are_host_lists, labels as are_labels,
 };
 pub use self::notifications::NOTIFICATIONS_MAX;
 pub use self::programs::CONNECTIONS_CALL;

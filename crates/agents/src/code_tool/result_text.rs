@@ -8,8 +8,7 @@ use std::borrow::Cow;
 use serde_json::value::RawValue;
 
 /// Precedes JSON that is shown although it loses something, because the console's format would lose more.
-const LOSSY_JSON_NOTE: &str =
-    "(as JSON, which omits class names and undefined)";
+const LOSSY_JSON_NOTE: &str = "(as JSON, which omits class names and undefined)";
 
 /// Precedes JSON that loses only `undefined`.
 const UNDEFINED_NOTE: &str =

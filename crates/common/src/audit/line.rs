@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::entry::{Code, Entry, Outcome, Protocol, Target};
 use crate::error_code::ErrorCode;
 use crate::util::clock::{now_ms, rfc3339};
+use crate::util::escape;
 
 /// Maximum length of caller-supplied strings, which are truncated to it. The longest valid name fits.
 const TEXT_BYTES_MAX: usize = 512;
@@ -122,7 +123,9 @@ impl Line {
 }
 
 fn bytes(line: &impl Serialize) -> Vec<u8> {
-    let mut bytes = serde_json::to_vec(line).expect("strings and numbers serialize to JSON");
+    let json = serde_json::to_string(line).expect("strings and numbers serialize to JSON");
+    // JSON allows characters that reorder or split a line in a viewer.
+    let mut bytes = escape::single_line(&json).into_bytes();
     bytes.push(b'\n');
     bytes
 }

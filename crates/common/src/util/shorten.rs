@@ -54,6 +54,31 @@ pub fn ellipsize_middle(mut text: String, bytes_max: usize) -> String {
     text
 }
 
+/// Bounds an error's message, which may quote a name or value of any length. The text around the quotation remains.
+pub fn error_message(message: String) -> String {
+    const WORD_BYTES_MAX: usize = 2 << 10;
+    const MESSAGE_BYTES_MAX: usize = 16 << 10;
+    const QUOTED_BYTES: usize = 200;
+    if message.len() <= WORD_BYTES_MAX {
+        return message;
+    }
+    let words = message.split_inclusive(char::is_whitespace);
+    let message: String = words
+        .map(|word| {
+            if word.len() > WORD_BYTES_MAX {
+                Cow::Owned(ellipsize_middle(word.to_owned(), QUOTED_BYTES))
+            } else {
+                Cow::Borrowed(word)
+            }
+        })
+        .collect();
+    if message.len() > MESSAGE_BYTES_MAX {
+        ellipsize_middle(message, WORD_BYTES_MAX)
+    } else {
+        message
+    }
+}
+
 /// Truncates text longer than `bytes_max` to its start and end, preferably at line breaks. A marker line in between
 /// gives the number of omitted bytes and the text from `whole`, which says how to get the full text.
 pub fn head_and_tail<'a>(

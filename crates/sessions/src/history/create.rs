@@ -6,7 +6,7 @@ use std::time::Instant;
 use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
-use cluster::proto::{CreateSession, HostList, Restrictions, SessionRecord};
+use cluster::proto::{CreateSession, HostList, SessionRecord};
 use cluster::state::{Feature, are_labels};
 use common::caller::Caller;
 use stored_data::internal_error::BrokenInvariant;
@@ -176,9 +176,10 @@ impl Sessions {
             .is_none();
         let key = options.key.filter(|_| stores_keys).unwrap_or_default();
         let inherited = self.allowlists_at(heap).await?;
-        let restrictions = Restrictions::from(options.allowlists.and(inherited));
+        let restrictions = options.allowlists.and(inherited).into_stored()?;
         let name = caller.name(name);
         self.refuse_chat_name(&name)?;
+        crate::refuse_dot_name(name.plain())?;
         let mut session_id = vec![0; 16];
         getrandom::fill(&mut session_id).expect("the kernel provides random bytes");
         let create = Kind::CreateSession(CreateSession {

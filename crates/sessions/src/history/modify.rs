@@ -143,6 +143,7 @@ impl Sessions {
     ) -> Result<SessionInfo, Error> {
         let deadline = caller.deadline();
         check_name(&to)?;
+        crate::refuse_dot_name(&to)?;
         let record = self.record(caller, name).await?;
         let to = caller.name(&to);
         self.refuse_chat_name(&to)?;

@@ -70,6 +70,9 @@ impl Sessions {
             Box::pin(self.refresh()).await?;
             record = inner.find(name).await?;
         }
+        if record.is_none() && may_create {
+            refuse_dot_name(name.plain())?;
+        }
         let required = match &record {
             Some(record) => inner.required_architecture(&record.engine_id).await?,
             None => None,
@@ -284,6 +287,21 @@ impl Inner {
             }
         }
     }
+}
+
+/// Refuses the name of a new session if clients would remove it from a URL's path.
+///
+/// # Errors
+/// The name is `.` or `..`.
+pub fn refuse_dot_name(name: &str) -> Result<(), Error> {
+    if matches!(name, "." | "..") {
+        let reason = "cannot be . or .., because a URL cannot contain that name; choose another";
+        return Err(Error::Field {
+            field: "session",
+            reason,
+        });
+    }
+    Ok(())
 }
 
 /// Checks that `name` is a valid session name.

@@ -21,6 +21,9 @@ pub enum Error {
         /// The name's length in bytes.
         bytes: usize,
     },
+    /// Clients would remove the name from a URL's path.
+    #[error("a tag name cannot be . or .., because a URL cannot contain that name; choose another")]
+    DotName,
     /// The value is too large.
     #[error("the value has {bytes} bytes as JSON; the limit is {TAG_VALUE_BYTES_MAX}")]
     ValueTooLarge {
@@ -92,7 +95,7 @@ fn mismatch(actual: u64) -> String {
 impl CallerError for Error {
     fn code(&self) -> ErrorCode {
         match self {
-            Self::Name { .. } | Self::ValueMalformed | Self::Limit { .. } => {
+            Self::Name { .. } | Self::DotName | Self::ValueMalformed | Self::Limit { .. } => {
                 ErrorCode::InvalidRequest
             }
             Self::ValueTooLarge { .. } => ErrorCode::TagTooLarge,
@@ -138,7 +141,7 @@ impl CallerError for Error {
 
     fn field(&self) -> Option<&'static str> {
         match self {
-            Self::Name { .. } => Some("name"),
+            Self::Name { .. } | Self::DotName => Some("name"),
             Self::ValueTooLarge { .. } | Self::ValueMalformed => Some("value"),
             Self::Limit { .. } => Some("limit"),
             Self::HeapNotFound { .. } => Some("heap"),

@@ -114,6 +114,7 @@ impl Tags {
     pub async fn put(&self, caller: &Caller, new: NewTag) -> Result<u64, Error> {
         let NewTag { name, heap, .. } = new;
         check(&name)?;
+        crate::refuse_dot_name(&name).map_err(|_| Error::DotName)?;
         let value = new.value.as_ref().map_or("null", |value| value.get());
         let bytes = value.len();
         if bytes > TAG_VALUE_BYTES_MAX {

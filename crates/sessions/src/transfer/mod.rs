@@ -171,6 +171,7 @@ impl Sessions {
         mut file: BoxStream<'static, std::io::Result<Bytes>>,
     ) -> Result<SessionInfo, Error> {
         check_name(&name)?;
+        crate::refuse_dot_name(&name)?;
         self.refuse_chat_name(&caller.name(&name))?;
         let inner = &self.inner;
         let permit = inner

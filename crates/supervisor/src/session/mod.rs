@@ -67,7 +67,7 @@ pub(super) use shared_base::SharedBase;
 use teardown::DelayedTeardown;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
-use worker_protocol::ToWorker;
+use worker_protocol::{ErrorKind, ToWorker};
 
 use super::engine::Engine;
 use super::handle::Workers;
@@ -376,6 +376,16 @@ impl Session {
             && (is_stopped || (refusal.suggests_death() && self.workers.take_oom_kill()))
         {
             ended.outcome = Outcome::OutOfMemory(OomCause::System);
+            *refusal = CommitRefusal::NotDone;
+        }
+        // A worker exits after its parser has overflowed the stack. No code has run, so its error is the whole result.
+        if let (Err(refusal), Outcome::Done(done)) = (&mut successor, &ended.outcome)
+            && refusal.suggests_death()
+            && done
+                .error
+                .as_ref()
+                .is_some_and(|error| error.kind() == ErrorKind::Syntax)
+        {
             *refusal = CommitRefusal::NotDone;
         }
         match (&mut successor, group) {

@@ -244,7 +244,7 @@ impl LiveCommands {
             agent_id: Mutex::default(),
             processes: Mutex::default(),
             eviction: OnceLock::new(),
-            end_cause: OnceLock::new(),
+            end_cause: Arc::default(),
             is_mixed: AtomicBool::new(false),
             fate: OnceLock::new(),
         });

@@ -88,7 +88,7 @@ pub(super) struct Kept {
     processes: Mutex<Vec<KeptProcess>>,
     /// Set if it must end as soon as no command uses it.
     eviction: OnceLock<EndCause>,
-    end_cause: OnceLock<EndCause>,
+    end_cause: Arc<OnceLock<EndCause>>,
     /// Whether its files may include changes of a killed command, which must not reach the session.
     is_mixed: AtomicBool,
     /// Unset while its files may still be committed.

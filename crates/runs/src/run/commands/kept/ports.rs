@@ -2,7 +2,7 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll, ready};
 
 use base::erased::boxed;
@@ -12,6 +12,7 @@ use sessions::SessionId;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
+use super::lifetime::EndCause;
 use super::{Kept, KeptProcess, listed};
 use crate::run::commands::Commands;
 
@@ -105,6 +106,7 @@ impl Commands {
             Ok(stream) => Ok(PortConnection {
                 stream,
                 kept: Arc::downgrade(&kept),
+                end_cause: Arc::clone(&kept.end_cause),
             }),
             Err(_) if kept.sandbox.is_ending() => Err(PortError::NoProcesses),
             Err(cause) => Err(match cause.kind() {
@@ -120,6 +122,7 @@ impl Commands {
 pub struct PortConnection {
     stream: TcpStream,
     kept: Weak<Kept>,
+    end_cause: Arc<OnceLock<EndCause>>,
 }
 
 impl PortConnection {
@@ -136,7 +139,15 @@ impl AsyncRead for PortConnection {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        let filled_bytes = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+        // The kernel closes the socket of a killed server as if its response were complete.
+        if buffer.filled().len() == filled_bytes
+            && let Some(cause) = self.end_cause.get()
+        {
+            let reason = format!("the processes were ended, because {cause}");
+            return Poll::Ready(Err(io::Error::other(reason)));
+        }
         self.touch();
         Poll::Ready(Ok(()))
     }

@@ -151,7 +151,7 @@ impl Agents {
         let agents = self.clone();
         detached(async move {
             let (id, original) = (TaskId::random().to_string(), session_name(&record));
-            let from = (&original[..], heap.map_or(Point::Number(0), Point::Heap));
+            let from = (&original[..], heap.map_or(Point::Empty, Point::Heap));
             let workspace = async {
                 agents.reserve_workspace(&caller, &id).await?;
                 let sessions = agents.0.parts.executions.sessions()?;

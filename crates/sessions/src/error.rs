@@ -137,7 +137,7 @@ pub enum Error {
     BeforeStart {
         /// How many commits to go back.
         count: u64,
-        /// The number of the latest commit.
+        /// The number of runs, without those of a template.
         last: u64,
     },
     /// A negative commit number reaches the runs that have rebuilt the session in a new engine.

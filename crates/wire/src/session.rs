@@ -215,7 +215,8 @@ pub struct CreateSessionBody {
     /// The template to start from; `""` for none. Defaults to the template `default`, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<String>,
-    /// With `from`, start after this many runs; 0 is before the first, and -1 before the last.
+    /// With `from`, start after this many runs; 0 is the state in which the session began, with its template or
+    /// Python, and -1 is before the last run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<i64>,
     /// Limits the session to these of the hosts that the nodes and `from` allow, in `--allow-net` syntax; `[]` allows

@@ -4,7 +4,7 @@
 //! * `engine_policy`: keeps new sessions out of forbidden engines; `purge`: frees an owner's deleted data.
 //! * `reach`: decides which heaps an owner may use; `prefix`: resolves heap id prefixes.
 //! * `inspect`: read-only inspection of a heap; `compare`: compares the globals of two heaps.
-//! * `inspector`: admits inspections and charges their CPU time.
+//! * `inspector`: admits inspections and charges their CPU time; `start`: the state in which a history began.
 
 pub(crate) mod carried;
 pub(super) mod compare;
@@ -21,6 +21,7 @@ pub(super) mod reflog;
 mod remote_inspection;
 mod replies;
 pub(super) mod search;
+mod start;
 pub(super) mod variables;
 
 use std::collections::BTreeMap;
@@ -35,6 +36,7 @@ use common::util::hex;
 use stored_data::internal_error::RecordKey;
 
 use self::create::hosts;
+use self::start::Start;
 use super::ownership::check_name;
 use super::{Error, HeapId, SessionId, Sessions};
 use crate::names::{NameRange, cursor};
@@ -131,8 +133,10 @@ pub enum Point {
     Head,
     /// A heap.
     Heap(HeapId),
-    /// The state after this many commits; 0 is the state before the first commit.
+    /// The state after this many commits. 0 is the state in which the history began: its template, or the empty heap.
     Number(u64),
+    /// The empty heap, also in a session that began with a template.
+    Empty,
     /// The state before this many of the latest commits.
     Back(u64),
 }
@@ -366,6 +370,14 @@ impl Sessions {
                 self.require_heap_access(&caller.owner, heap).await?;
                 return Ok(Some(heap));
             }
+            Point::Empty => return Ok(None),
+            Point::Number(0) => {
+                return match self.start_of(record).await? {
+                    Start::Empty => Ok(None),
+                    Start::Template { heap, .. } => Ok(Some(heap)),
+                    Start::Removed { first } => Err(Error::Trimmed { first }),
+                };
+            }
             Point::Number(number) => number,
             Point::Back(count) => {
                 let last = match head {
@@ -375,8 +387,16 @@ impl Sessions {
                 if let Some(head) = head {
                     self.require_after_move(head, count).await?;
                 }
-                last.checked_sub(count)
-                    .ok_or(Error::BeforeStart { count, last })?
+                let template_runs = match self.start_of(record).await? {
+                    Start::Template { runs, .. } => runs,
+                    Start::Empty | Start::Removed { .. } => 0,
+                };
+                let own_runs = last.saturating_sub(template_runs);
+                if count > own_runs {
+                    let last = own_runs;
+                    return Err(Error::BeforeStart { count, last });
+                }
+                last - count
             }
         };
         if number == 0 {

@@ -8,6 +8,8 @@ from collections import deque
 from traceback import StackSummary, TracebackException, extract_tb
 from types import TracebackType
 
+from _mcp_v8_core import directory_hint
+
 from . import cells, packages, runs, texts
 
 # The number of frames to keep at each end of a traceback. Together they cover the default recursion limit.
@@ -36,7 +38,8 @@ def describe(error: BaseException, cell: str, *, is_compiled: bool) -> dict[str,
             summary.text = summary.text or lines[error.lineno - 1]
             hint = _syntax_hint(lines[error.lineno - 1].strip())
     else:
-        hint = _import_hint(error) or _similar_name_hint(error) or _path_hint(error) or _await_hint(error, summary.stack)
+        hint = _directory_hint(error) or _import_hint(error) or _similar_name_hint(error)
+        hint = hint or _path_hint(error) or _await_hint(error, summary.stack)
         if isinstance(error, MemoryError):
             hint = "Delete large variables, process the data in parts, or raise `memory_mb`, whose maximum is --memory-mb-max."
         if isinstance(error, NameError) and error.name == "__file__":
@@ -118,6 +121,18 @@ def _import_hint(error: BaseException) -> str | None:
     # pandas sometimes drops the cause, and only names the package.
     messages = [argument for argument in error.args if isinstance(argument, str)]
     return "\n".join(failure for module, failure in runs.current.import_failures.items() if any(module in text for text in messages))
+
+
+def _directory_hint(error: BaseException) -> str | None:
+    if isinstance(error, ModuleNotFoundError) and error.name:
+        text = f"'{error.name}.py' '{error.name}/__init__.py'"
+    elif isinstance(error, OSError) and isinstance(error.filename, str | os.PathLike):
+        text = f"'{os.fsdecode(error.filename)}'" if isinstance(error, FileNotFoundError) else ""
+    else:
+        # NumPy and pandas name the file only in the message.
+        text = " ".join(part for part in error.args if isinstance(part, str)) if type(error) in (OSError, FileNotFoundError) else ""
+    hint = directory_hint(text) if text else None
+    return hint and f"{hint[0].upper()}{hint[1:]}."
 
 
 def _similar_name_hint(error: BaseException) -> str | None:

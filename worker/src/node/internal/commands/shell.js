@@ -7,6 +7,7 @@ const { scriptOptions } = require("internal:commands/remote");
 const { secretChecks } = require("internal:commands/secrets");
 const { ALL_NAMES, PROCESS, REASON, hooksFor } = require("internal:commands/shell_hooks");
 const { ROOT } = require("internal:cwd");
+const otherDirectories = require("internal:workspace/other_directories");
 const { StringDecoder } = require("node:string_decoder");
 
 const { print } = host;
@@ -19,6 +20,8 @@ const KILLED_EXIT_CODE = 137;
 const UNSAVED_NAME = /^(_|PWD|SHLVL|SHELLOPTS|BASHOPTS|__mcpv8_.*)$/;
 const NAME = /^[A-Za-z_]\w*$/;
 const NAMED_PROCESSES_MAX = 5;
+/** So much of a failed script's output is searched for missing files. */
+const LAST_OUTPUT_BYTES = 2048;
 
 /**
  * `ScriptOptions` in `crates/runs/src/run/commands/options.rs`.
@@ -148,6 +151,7 @@ const saveState = ({ first, last }, exitCode, temporary) => {
   const cause = "the shell ended without reporting its state, for example because it was killed or closed all its descriptors";
   if (first === undefined || last === undefined) return `${cause}; the working directory and exported variables were not saved`;
   if (!temporary.includes("PWD")) directory = last.directory.startsWith("/") ? last.directory : ROOT;
+  otherDirectories.setShellDirectory(fromLatin1(directory));
   const saved = variables;
   variables = new Map();
   for (const name of first.exported.keys()) if (!last.exported.has(name)) variables.set(name, null);
@@ -197,8 +201,10 @@ exports.runScript = (script) => {
     env: Object.fromEntries(env.filter(([name]) => !NAME.test(name))),
     input: Buffer.concat([Buffer.from(`${setup}\0`, "latin1"), Buffer.from(text)]),
   };
+  let lastOutput = Buffer.alloc(0);
   /** @param {number} fd @param {Uint8Array} bytes */
   const onOutput = (fd, bytes) => {
+    if (fd <= decoders.length) lastOutput = Buffer.concat([lastOutput, bytes.subarray(-LAST_OUTPUT_BYTES)]).subarray(-LAST_OUTPUT_BYTES);
     if (fd <= decoders.length) print(LOG_LEVEL, decoders[fd - 1].write(bytes), true);
     else reports.write(bytes);
   };
@@ -214,6 +220,8 @@ exports.runScript = (script) => {
   let warning;
   if (reports.isTooLarge) addMessage("bash: the exported variables are too large and were not saved");
   else if (error === undefined && code !== null) warning = saveState(reports, code, temporary);
+  const directoryHint = code !== 0 && cwd === null && otherDirectories.hintForOutput(lastOutput.toString());
+  if (directoryHint) notes.push(directoryHint);
   const endsProcesses = !isKept && !options?.keep_processes;
   if (endsProcesses && reports.last?.processes.length) notes.push(backgroundWarning(reports.last.processes, isStateKept));
   return { code, signal, error, warning: isStateKept ? warning : undefined, notes };

@@ -8,6 +8,9 @@ internal.refusalOfRun = undefined;
 internal.checkSocketInterception = undefined;
 
 internal.packageHint = (thrown, stack) => {
+  const directoryHint = (StringPrototypeIndexOf(stack, "ENOENT") >= 0 || StringPrototypeIndexOf(stack, "Cannot find module") >= 0) &&
+    requireBuiltin("internal:workspace/other_directories").hintForError(thrown);
+  if (directoryHint) return directoryHint;
   const fileHint = StringPrototypeIndexOf(stack, "ENOENT") >= 0 && requireBuiltin("internal:workspace/similar_names").hint(thrown);
   if (fileHint) return fileHint;
   const hasPackage = StringPrototypeIndexOf(stack, "/packages/") >= 0 || StringPrototypeIndexOf(stack, "/node_modules/") >= 0;

@@ -11,10 +11,10 @@ use common::error_code::ErrorCode;
 use runs::run::{COMMIT_FILES_CODE, Status};
 use serde::Serialize;
 use serde_json::Value;
-use service::migration::{RunResponse, volatile_expression};
+use service::migration::{RunResponse, volatile_cause};
 use wire::{
     CommitBody, CommitListBody, ErrorBody, ExecutionBody, ExecutionRequestBody, LanguageName,
-    ResetSessionBody, SessionBody,
+    ResetSessionBody, SessionBody, SessionDiffBody,
 };
 
 use super::exec::{problem, report_refusal};
@@ -39,6 +39,24 @@ struct Report {
     runs: usize,
     /// Runs whose replay differed from the original.
     differences: Vec<Difference>,
+    /// Runs with the same response, whose replay may have stored other values.
+    volatile_runs: Vec<VolatileRun>,
+    /// The variables and files that differ between two replays.
+    changed_values: Vec<String>,
+}
+
+impl Report {
+    fn has_findings(&self) -> bool {
+        !(self.differences.is_empty()
+            && self.volatile_runs.is_empty()
+            && self.changed_values.is_empty())
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct VolatileRun {
+    number: u64,
+    cause: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -49,8 +67,8 @@ struct Difference {
     is: RunResponse,
 }
 
-/// Replays every run in a temporary session and compares the responses. If they all match, or `force` is set, moves the
-/// session to the resulting heap.
+/// Replays every run in a temporary session and applies the tests of `service::migration`. If they all pass, or `force`
+/// is set, moves the session to the resulting heap.
 pub async fn migrate(url: &str, session: &str, force: bool, json: bool) -> anyhow::Result<Exit> {
     let old: SessionBody = match get(url, &path(session, "")).await? {
         Ok(reply) => parse(&reply)?,
@@ -63,6 +81,8 @@ pub async fn migrate(url: &str, session: &str, force: bool, json: bool) -> anyho
         to_engine: String::new(),
         runs: 0,
         differences: Vec::new(),
+        volatile_runs: Vec::new(),
+        changed_values: Vec::new(),
     };
     let copy = format!("{session}{SUFFIX}");
     // Remove any copy left by an earlier attempt.
@@ -93,13 +113,15 @@ async fn replay(
     let session = report.session.clone();
     // The last replayed heap of the session, and the corresponding heap of the copy.
     let (mut stood, mut stands) = (None, None);
+    // The corresponding heap of a second replay.
+    let mut twin = None;
     for round in 0..ROUNDS_MAX {
         let commits = match runs_after(url, &session, stood.as_deref()).await? {
             Ok(commits) => commits,
             Err(exit) => return Ok(Err(exit)),
         };
         ensure_replayable(&session, &commits)?;
-        for commit in commits {
+        for commit in commits.iter().cloned() {
             let reply = post(url, "/api/exec", &request(&commit, copy)?).await?;
             if !reply.status.is_success() {
                 // `ensure_replayable` has excluded the runs for which a current server refuses this field.
@@ -140,16 +162,22 @@ async fn replay(
                     was,
                     is,
                 });
-            } else if let Some(expression) = volatile_expression(&commit.code) {
-                eprintln!(
-                    "mcp-v8: warning: run {} uses `{expression}`, so a migration may change the values that it stored",
-                    commit.number
-                );
+            } else if let Some(cause) = volatile_cause(&commit.code, made.read_clock_or_random) {
+                let number = commit.number;
+                report.volatile_runs.push(VolatileRun { number, cause });
             }
             (stood, stands) = (Some(commit.heap), made.heap);
         }
-        let differs = !report.differences.is_empty() && !force;
-        if stood.is_none() || differs {
+        if !force
+            && report.differences.is_empty()
+            && let Some(first) = &stands
+        {
+            match compare_with_second_replay(url, copy, &commits, first, &mut twin).await? {
+                Ok(names) => report.changed_values = names,
+                Err(exit) => return Ok(Err(exit)),
+            }
+        }
+        if stood.is_none() || (report.has_findings() && !force) {
             return Ok(Ok(()));
         }
         ensure!(
@@ -177,6 +205,45 @@ async fn replay(
         "{session:?} receives new runs faster than they can be replayed and was not migrated: retry when it is less \
          busy"
     )
+}
+
+/// Replays `commits` again on top of `twin`, and returns the variables and files that differ from the heap `first`. The
+/// copy is at `first` before and afterwards.
+async fn compare_with_second_replay(
+    url: &str,
+    copy: &str,
+    commits: &[CommitBody],
+    first: &str,
+    twin: &mut Option<String>,
+) -> anyhow::Result<Result<Vec<String>, Exit>> {
+    let reset = path(copy, "/reset");
+    let mut requests = Vec::new();
+    match twin {
+        Some(heap) => requests.push((reset.as_str(), serde_json::json!({ "heap": heap }))),
+        None => delete(url, copy).await?,
+    }
+    for commit in commits {
+        requests.push(("/api/exec", serde_json::to_value(request(commit, copy)?)?));
+    }
+    for (route, body) in requests {
+        let reply = post(url, route, &body).await?;
+        if !reply.status.is_success() {
+            return Ok(Err(report_refusal(&reply)?));
+        }
+    }
+    let diff: SessionDiffBody = match get(url, &path(copy, &format!("/diff?from={first}"))).await? {
+        Ok(reply) => parse(&reply)?,
+        Err(exit) => return Ok(Err(exit)),
+    };
+    *twin = diff.to;
+    let reply = post(url, &reset, &serde_json::json!({ "heap": first })).await?;
+    if !reply.status.is_success() {
+        return Ok(Err(report_refusal(&reply)?));
+    }
+    let variables = diff.differences.into_iter().map(|variable| variable.name);
+    let files = diff.files.into_iter().map(|file| file.path);
+    let directories = diff.tool_directories.into_keys();
+    Ok(Ok(variables.chain(files).chain(directories).collect()))
 }
 
 /// The migration ends the session's processes. What this run misses, the node commits in a fork.
@@ -316,6 +383,20 @@ fn print(report: &Report, json: bool) -> anyhow::Result<()> {
             serde_json::to_string(&difference.is)?,
         )?;
     }
+    for VolatileRun { number, cause } in &report.volatile_runs {
+        writeln!(
+            out,
+            "run {number} {cause}, so a replay may store other values"
+        )?;
+    }
+    for name in &report.changed_values {
+        writeln!(out, "{name:?} gets a new value in each replay")?;
+    }
+    let certain = report.differences.len() + report.changed_values.len();
+    let findings = match (certain, report.volatile_runs.len()) {
+        (0, possible @ 1..) => format!("{possible} of which may store other values"),
+        _ => format!("{certain} differences"),
+    };
     let outcome = match (report.migrated, report.runs) {
         (true, _) => "was migrated to the new engine",
         (false, 0) => "has nothing to migrate",
@@ -323,10 +404,8 @@ fn print(report: &Report, json: bool) -> anyhow::Result<()> {
     };
     writeln!(
         out,
-        "{:?} {outcome}: {} runs, {} differences",
-        report.session,
-        report.runs,
-        report.differences.len()
+        "{:?} {outcome}: {} runs, {findings}",
+        report.session, report.runs
     )?;
     Ok(())
 }

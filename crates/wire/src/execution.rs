@@ -94,6 +94,10 @@ with_shared_fields! {
             /// The starting heap. Absent for a first run or an uncommitted run.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub parent: Option<String>,
+            /// Whether the run read a clock or random numbers. Only present for a replay with `replies_of`.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            #[schemars(skip)]
+            pub read_clock_or_random: Option<bool>,
             /// The outcome for a language model. Present once it has finished, if the request has `Prefer: model-reply`.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             #[schemars(skip)]
@@ -242,6 +246,7 @@ impl From<Execution> for ExecutionBody {
             finished_at: execution.finished_at_ms.map(rfc3339),
             duration_ms: execution.duration_ms.map(round_to_microseconds),
             phases: execution.phases.map(|phases| *phases),
+            read_clock_or_random: reply.read_clock_or_random,
             model_reply: None,
         }
     }

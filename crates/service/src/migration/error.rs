@@ -48,7 +48,7 @@ pub enum Obstacle {
     },
     /// Two replays leave different values, so neither can be trusted to have the original one.
     #[error(
-        "the {kind} {name:?} differs between two replays; `mcp-v8 session migrate` accepts a new value"
+        "the {kind} {name:?} differs between two replays; `mcp-v8 session migrate --force` accepts a new value"
     )]
     StateDiffers {
         /// `variable` or `file`.
@@ -58,7 +58,7 @@ pub enum Obstacle {
     },
     /// The replays agree, but the code uses the clock or random numbers, so both may differ from the original.
     #[error(
-        "run {number} {cause}, so its values may have changed; `mcp-v8 session migrate` accepts that"
+        "run {number} {cause}, so its values may have changed; `mcp-v8 session migrate --force` accepts that"
     )]
     MayDiffer {
         /// The run's number.
@@ -68,7 +68,7 @@ pub enum Obstacle {
     },
     /// No replay can show that a Python session keeps its values.
     #[error(
-        "Python always reads the clock and random numbers, so a replay may change its values; `mcp-v8 session migrate` accepts that"
+        "Python always reads the clock and random numbers, so a replay may change its values; `mcp-v8 session migrate --force` accepts that"
     )]
     Python,
     /// The session would not receive the final heap of its program.
@@ -138,7 +138,7 @@ impl Obstacle {
         Some(match self {
             Self::UnfinishedProgram | Self::Workspace { .. } => return None,
             Self::StateDiffers { kind, .. } => format!(
-                "a {kind} differs between two replays; `mcp-v8 session migrate` accepts a new value"
+                "a {kind} differs between two replays; `mcp-v8 session migrate --force` accepts a new value"
             ),
             Self::Changed | Self::Slow | Self::NotCompared(_) | Self::Failed(_) => {
                 "its migration failed; repeat `mcp-v8 admin engines migrate`".to_owned()

@@ -38,7 +38,7 @@ use stored_data::proposal::Proposal;
 
 pub use self::error::{Error, Obstacle};
 use self::replay::Replayer;
-pub use self::replay::volatile_expression;
+pub use self::replay::volatile_cause;
 pub use self::response::RunResponse;
 pub use self::sweep::EngineSweeper;
 

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse as _, Response};
 use common::audit::AuditNote;
 use common::caller::{Caller, Role};
 use futures::TryStreamExt as _;
-use runs::files::DiffRequest;
+use runs::files::{DiffRequest, PatchRequest};
 use serde::Deserialize;
 use service::Services;
 use sessions::{Error, Point, SessionQuery, Sessions};
@@ -228,12 +228,14 @@ pub async fn reflog(
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct DiffQuery {
-    /// The first state: `head`, a heap hash (64 hex digits, or a prefix), a run number (0 is before the first run), or
+    /// The first state: `head`, a heap hash (64 hex digits, or a prefix), a run number (0 is the start), or
     /// the name of another session. Default: the parent of the second state, or `head` if that is another session.
     from: Option<String>,
     /// The second state. Default: `head`.
     to: Option<String>,
-    /// Include a unified diff of each text file of up to 1 MiB, with at most 4 MiB of diffs in total.
+    /// Compare only the files in this file, directory or glob pattern, such as `src` or `*.{py,md}`, and no variables.
+    path: Option<String>,
+    /// Include a patch for `git apply` for each file of up to 1 MiB, with at most 4 MiB of patches in total.
     #[serde(default)]
     patch: bool,
 }
@@ -241,9 +243,9 @@ pub struct DiffQuery {
 /// Compare two states of a session.
 ///
 /// Lists the variables that differ: properties of the global object, and `let`, `const` and `class` declarations.
-/// Values are compared by their console rendering (8 levels deep, up to 16,384 characters), and functions by their
-/// source text. Also lists up to 10,000 files in `/workspace` that were added, changed or removed. No user code runs,
-/// and neither state is modified.
+/// Values are compared with everything that they refer to, and `partly_compared` names those for which that is not
+/// possible. Also lists up to 10,000 files in `/workspace` and `/tmp` that were added, changed or removed. Neither state
+/// is modified.
 #[utoipa::path(
     get,
     path = "/api/sessions/{name}/diff",
@@ -263,7 +265,11 @@ pub async fn diff(
         from: query.from,
         to: query.to,
         files_max: DIFF_FILES_MAX,
-        patch_bytes_max: query.patch.then_some(PATCH_BYTES_MAX),
+        path: query.path,
+        patches: query.patch.then_some(PatchRequest {
+            bytes_max: PATCH_BYTES_MAX,
+            includes_binary: true,
+        }),
     };
     let diff = Box::pin(state.files.diff(&caller, &name, request));
     Ok(Json(diff.await?.into()))

@@ -8,6 +8,7 @@ use std::path::Path;
 use anyhow::Context as _;
 use axum::http::Method;
 use bytes::Bytes;
+use runs::files::{PatchOmission, quoted_path};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -79,8 +80,9 @@ pub async fn session(args: SessionArgs) -> anyhow::Result<Exit> {
             session,
             from,
             to,
+            path,
             patch,
-        } => client.diff(&session, from, &to, patch).await,
+        } => client.diff(&session, from, &to, path, patch).await,
         SessionCommand::Log {
             session,
             from,
@@ -271,27 +273,35 @@ impl Sessions {
         session: &str,
         from: Option<String>,
         to: &str,
-        patch: bool,
+        only: Option<String>,
+        wants_patch: bool,
     ) -> anyhow::Result<Exit> {
         let from = from.map_or(String::new(), |from| {
             format!("&from={}", percent_encode(&from))
         });
-        // Older servers reject the parameter, so it is sent only when needed.
-        let patch = if patch { "&patch=true" } else { "" };
+        // Older servers reject these parameters, so they are sent only when needed.
+        let only = only.map_or(String::new(), |only| {
+            format!("&path={}", percent_encode(&only))
+        });
+        let patch = if wants_patch { "&patch=true" } else { "" };
         let path = path(
             session,
-            &format!("/diff?to={}{from}{patch}", percent_encode(to)),
+            &format!("/diff?to={}{from}{only}{patch}", percent_encode(to)),
         );
         let reply = http_client::call(&self.server.url, &path, None).await?;
         if !reply.status.is_success() {
             return report_refusal(&reply);
         }
-        self.server
-            .print(&parse::<SessionDiffBody>(&reply)?, |diff, out| {
-                let mut lines = diff.lines().into_iter().map(|line| terminal::field(&line));
-                lines.try_for_each(|line| writeln!(out, "{line}"))?;
-                out.write_all(diff.patch().as_bytes())
-            })
+        let diff: SessionDiffBody = parse(&reply)?;
+        let exit = self.server.print(&diff, |diff, out| {
+            let mut lines = diff.lines().into_iter().map(|line| terminal::field(&line));
+            lines.try_for_each(|line| writeln!(out, "{line}"))?;
+            out.write_all(diff.patch().as_bytes())
+        })?;
+        if wants_patch && !report_omissions(&diff) {
+            return Ok(Exit::Failed);
+        }
+        Ok(exit)
     }
 
     async fn post(&self, path: &str, body: &impl Serialize) -> anyhow::Result<Exit> {
@@ -421,6 +431,30 @@ pub(super) fn percent_encode(text: &str) -> String {
         }
     }
     escaped
+}
+
+/// Says on standard error what a patch leaves out, because `git apply` ignores the list above it. Returns whether the
+/// patch has all that git could apply.
+fn report_omissions(diff: &SessionDiffBody) -> bool {
+    let mut missing = diff.files_beyond_limit();
+    let mut left_out: Vec<_> = diff.tool_directories.keys().cloned().collect();
+    for file in diff.files.iter().filter(|file| file.patch.is_none()) {
+        left_out.push(file.path.clone());
+        missing += usize::from(file.patch_omitted != Some(PatchOmission::Unsupported));
+    }
+    for path in left_out {
+        eprintln!(
+            "mcp-v8: warning: the patch leaves out {}",
+            quoted_path(&path)
+        );
+    }
+    if missing > 0 {
+        eprintln!(
+            "mcp-v8: the patch lacks {missing} changed files, which exceed its limits: ask for fewer with --path, or copy \
+             them with `mcp-v8 session cp`"
+        );
+    }
+    missing == 0
 }
 
 #[cfg(test)]

@@ -133,7 +133,10 @@ pub enum SessionCommand {
         /// Compare to this point
         #[arg(long, value_name = "POINT", default_value = "head")]
         to: String,
-        /// Also print a unified diff of each text file
+        /// Compare only the files in this file, directory or glob pattern, and no variables
+        #[arg(long, value_name = "PATH")]
+        path: Option<String>,
+        /// Also print a patch for `git apply`; exit with code 1 if a limit leaves it incomplete
         #[arg(long, short)]
         patch: bool,
     },
@@ -215,7 +218,7 @@ pub enum SessionCommand {
     Migrate {
         #[arg(value_name = "SESSION")]
         session: String,
-        /// Migrate even if results differ or the session already uses the current engine
+        /// Migrate even if results differ, stored values may change, or the session already uses the current engine
         #[arg(long)]
         force: bool,
     },
@@ -242,7 +245,7 @@ pub enum SessionCommand {
 /// A point in a session's history.
 #[derive(Debug, Args)]
 pub struct PointArgs {
-    /// Use the state after run N; 0 is the state before the first run, and -1 before the last
+    /// Use the state after run N; 0 is the start, with the session's template or Python, and -1 is before the last run
     #[arg(
         long,
         value_name = "N",

@@ -22,7 +22,8 @@ declare namespace Prelude {
     describePythonError: (thrown: unknown) => unknown[] | undefined;
     pythonLocation: () => [stack: string, line: number] | undefined;
     /** Names and texts, alternating. */
-    pythonVariables: () => string[];
+    pythonDirectory: () => string | undefined;
+    pythonVariables: (withHashes: boolean) => VariableListing;
     runPython: (
       source: string, inputJson: string | undefined, resultBytesMax: number, memoryBytes: number, isLastRun: boolean,
     ) => Promise<unknown[]>;
@@ -35,6 +36,7 @@ declare namespace Prelude {
 
   interface PythonInterpreter {
     cancel?: () => void;
+    directory?: () => string;
     isInCleanup?: () => boolean;
     watchCleanup?: () => void;
     location: () => { stack: string; line: number } | undefined;
@@ -42,7 +44,7 @@ declare namespace Prelude {
     pause: () => (isLastRun: boolean) => void;
     revision?: number;
     run: (source: string, options: { inputJson: string | undefined; resultBytesMax: number; isLastRun: boolean }) => Promise<PythonReply>;
-    variables: () => { name: string; text: string }[];
+    variables: (withHashes: boolean) => { name: string; text: string; hash?: string; unhashed?: string }[];
   }
 
   type PythonReply = { warnings?: string[]; picture?: Uint8Array; figures?: Uint8Array[] } & (

@@ -27,6 +27,7 @@ const FILES: &[(&str, &str)] = embed![
     "_mcp_v8/cells.py",
     "_mcp_v8/commands.py",
     "_mcp_v8/container_copies.py",
+    "_mcp_v8/contents_hash.py",
     "_mcp_v8/databases.py",
     "_mcp_v8/entry.py",
     "_mcp_v8/event_loop.py",

@@ -96,7 +96,7 @@ pub use self::deferred_load::DeferredLoad;
 pub use self::error::{DISK_FULL_HINT, Error, QUOTA_HINT, hint};
 pub use self::fork_warnings::bounded_package_names;
 pub use self::history::carried::CARRIED_RUN_MARK;
-pub use self::history::compare::{Comparison, Difference, ValuePreview};
+pub use self::history::compare::{Comparison, Difference, PartlyCompared, ValuePreview};
 pub use self::history::create::SessionOptions;
 pub use self::history::forks::ForkNode;
 pub use self::history::inspect::HeapInspection;

@@ -7,7 +7,7 @@ use worker_protocol::{
     decode, frame_length,
 };
 
-/// Maximum memory for the list elements of one frame. A worker's longest list, of 20,000 globals, takes 2 MiB.
+/// Maximum memory for the list elements of one frame. A worker's longest list, of 30,000 globals, takes 5 MiB.
 const ELEMENT_BYTES_MAX: usize = 8 << 20;
 
 /// Every repeated field in [`FromWorker`].

@@ -1,10 +1,15 @@
 //! JSON bodies for the differences between two states of a session, and their text form.
 
+use std::collections::BTreeMap;
+
 use runs::files::{FileDifference, PatchOmission, SessionDiff, quoted_path};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sessions::{Difference, ValuePreview};
+use sessions::{Difference, PartlyCompared, ValuePreview};
 use utoipa::ToSchema;
+
+/// Maximum number of reasons in the warnings, and of variables that each names.
+const NAMED_MAX: usize = 20;
 
 /// The variables and files that differ between two states of a session.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
@@ -26,12 +31,18 @@ pub struct SessionDiffBody {
     pub to: Option<String>,
     /// The variables that differ, sorted by name.
     pub differences: Vec<DifferenceBody>,
-    /// The files in `/workspace` that differ, sorted by path.
+    /// The variables that are equal as far as they could be compared. `warnings` has the reasons.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partly_compared: Vec<String>,
+    /// The files that differ, sorted by path, with those in `/tmp` last.
     #[serde(default)]
     pub files: Vec<FileDifferenceBody>,
     /// The number of further files that differ but are not listed.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub files_omitted: usize,
+    /// How many of those are in each directory that a tool has filled, such as `.venv`. Name one in `path` to list them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tool_directories: BTreeMap<String, usize>,
     /// Why the comparison is incomplete.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
@@ -51,6 +62,9 @@ pub struct DifferenceBody {
     /// The place where the values first differ, if `before` and `after` end too early to show it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub excerpt: Option<ExcerptBody>,
+    /// Whether the values differ only in a part that is not printed, such as a frame's middle rows or a private field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hidden: bool,
 }
 
 /// A value as a console prints it, or a function's source code.
@@ -73,10 +87,10 @@ pub struct ExcerptBody {
     pub after: String,
 }
 
-/// A file or symbolic link that was added, changed or removed.
+/// A file, symbolic link or directory that was added, changed or removed.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
 pub struct FileDifferenceBody {
-    /// The path relative to `/workspace`.
+    /// The path relative to `/workspace`, or the absolute path in `/tmp`. That of a directory ends with `/`.
     pub path: String,
     /// What happened to the file.
     pub change: FileChange,
@@ -86,10 +100,16 @@ pub struct FileDifferenceBody {
     /// The size in the second heap, if the file exists there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_bytes: Option<u64>,
-    /// The unified diff, if `patch` was requested.
+    /// The permissions in the first heap, in octal, if they have changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before_mode: Option<String>,
+    /// The permissions in the second heap, if they have changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_mode: Option<String>,
+    /// The patch for `git apply`, if `patch` was requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub patch: Option<String>,
-    /// Why the requested unified diff is absent.
+    /// Why the requested patch is absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub patch_omitted: Option<PatchOmission>,
 }
@@ -100,7 +120,7 @@ pub struct FileDifferenceBody {
 pub enum FileChange {
     /// The file exists only in the second state.
     Added,
-    /// The file's contents differ.
+    /// The file's contents or permissions differ.
     Changed,
     /// The file exists only in the first state.
     Removed,
@@ -119,14 +139,25 @@ impl SessionDiffBody {
             .flat_map(DifferenceBody::lines)
             .collect();
         lines.extend(self.files.iter().map(FileDifferenceBody::line));
-        if self.files_omitted > 0 {
-            lines.push(format!("[{} more files differ]", self.files_omitted));
+        lines.extend(self.tool_directories.iter().map(|(path, count)| {
+            let path = quoted_path(path);
+            format!("[{count} files differ in {path}/; name it as the path to list them]")
+        }));
+        let count = self.files_beyond_limit();
+        if count > 0 {
+            lines.push(format!("[{count} more files differ]"));
         }
         lines.extend(self.warnings.iter().map(|it| format!("Warning: {it}")));
         lines
     }
 
-    /// Concatenates the unified diffs of all files.
+    /// The number of unlisted files outside the named directories of tools.
+    pub fn files_beyond_limit(&self) -> usize {
+        let named: usize = self.tool_directories.values().sum();
+        self.files_omitted.saturating_sub(named)
+    }
+
+    /// Concatenates the patches of all files.
     pub fn patch(&self) -> String {
         self.files
             .iter()
@@ -150,7 +181,14 @@ impl DifferenceBody {
                 true => format!(" [bytes {start}-{end} of {}]", shown.bytes),
                 false => String::new(),
             };
-            Some(format!("{sign} {} = {text}{range}", self.name))
+            match (self.hidden, sign) {
+                (false, _) => Some(format!("{sign} {} = {text}{range}", self.name)),
+                (true, '+') => Some(format!(
+                    "~ {} changed in a part that is not printed: {text}{range}",
+                    self.name
+                )),
+                (true, _) => None,
+            }
         })
     }
 }
@@ -164,6 +202,11 @@ impl FileDifferenceBody {
             Some(PatchOmission::NotText) => "; no diff: not a text file",
             Some(PatchOmission::TooLarge) => "; no diff: the file is too large",
             Some(PatchOmission::Limit) => "; no diff: it does not fit in the response",
+            Some(PatchOmission::Unsupported) => "; no diff: git cannot apply this change",
+        };
+        let note = match self.before_mode.as_ref().zip(self.after_mode.as_ref()) {
+            Some((before, after)) => format!(", mode {before} to {after}{note}"),
+            None => note.to_owned(),
         };
         match self.change {
             FileChange::Added => format!("added {path} ({after} bytes{note})"),
@@ -176,18 +219,61 @@ impl FileDifferenceBody {
 impl From<SessionDiff> for SessionDiffBody {
     fn from(diff: SessionDiff) -> Self {
         let variables = diff.variables;
-        let warning = diff
-            .refusal
-            .map(|it| format!("files were not compared: {it}"));
+        let mut warnings = variables.warnings;
+        warnings.extend(partial_comparison_warnings(&variables.partly_compared));
+        warnings.extend(
+            diff.refusal
+                .map(|it| format!("files were not compared: {it}")),
+        );
+        warnings.extend(
+            diff.unmatched_path
+                .map(|path| format!("the path {path:?} matches no file in either state")),
+        );
+        if diff.files_unread > 0 {
+            warnings.push(format!(
+                "{} rewritten files count as changed, because they were too large to compare",
+                diff.files_unread
+            ));
+        }
         Self {
-            from: variables.from.map(|heap| heap.to_string()),
-            to: variables.to.map(|heap| heap.to_string()),
+            from: diff.from.map(|heap| heap.to_string()),
+            to: diff.to.map(|heap| heap.to_string()),
             differences: variables.differences.into_iter().map(Into::into).collect(),
+            partly_compared: variables
+                .partly_compared
+                .into_iter()
+                .map(|it| it.name)
+                .collect(),
             files: diff.files.into_iter().map(Into::into).collect(),
             files_omitted: diff.files_omitted,
-            warnings: warning.into_iter().collect(),
+            tool_directories: diff.tool_directories,
+            warnings,
         }
     }
+}
+
+/// Returns a warning for each reason.
+fn partial_comparison_warnings(variables: &[PartlyCompared]) -> Vec<String> {
+    let mut names_by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for variable in variables {
+        let reason = match names_by_reason.len() {
+            ..NAMED_MAX => variable.reason.as_str(),
+            _ => "for other reasons",
+        };
+        names_by_reason
+            .entry(reason)
+            .or_default()
+            .push(&variable.name);
+    }
+    let warnings = names_by_reason.into_iter().map(|(reason, names)| {
+        let named = names[..names.len().min(NAMED_MAX)].join(", ");
+        let more = match names.len().saturating_sub(NAMED_MAX) {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        format!("compared only in part, and may differ: {named}{more} ({reason})")
+    });
+    warnings.collect()
 }
 
 impl From<Difference> for DifferenceBody {
@@ -195,6 +281,7 @@ impl From<Difference> for DifferenceBody {
         let shown = |ValuePreview { text, bytes }| ShownBody { text, bytes };
         Self {
             name: difference.name,
+            hidden: difference.is_hidden,
             before: difference.before.map(shown),
             after: difference.after.map(shown),
             excerpt: difference.excerpt.map(|it| ExcerptBody {
@@ -217,6 +304,8 @@ impl From<FileDifference> for FileDifferenceBody {
             path: file.path,
             before_bytes: file.before_bytes,
             after_bytes: file.after_bytes,
+            before_mode: file.modes.map(|(before, _)| format!("{before:o}")),
+            after_mode: file.modes.map(|(_, after)| format!("{after:o}")),
             patch_omitted: file
                 .patch
                 .as_ref()

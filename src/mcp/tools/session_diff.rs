@@ -2,7 +2,7 @@
 
 use common::util::shorten::head_and_tail;
 use rmcp::model::CallToolResult;
-use runs::files::{DiffRequest, Files};
+use runs::files::{DiffRequest, Files, PatchRequest};
 use wire::SessionDiffBody;
 
 use super::arguments::Arguments;
@@ -24,14 +24,22 @@ pub(super) async fn call(
         from: arguments.text_or_number("from")?,
         to: arguments.text_or_number("to")?,
         files_max: FILES_MAX,
-        patch_bytes_max: arguments.flag("patch")?.then_some(PATCH_BYTES_MAX),
+        path: arguments.text("path")?,
+        patches: arguments.flag("patch")?.then_some(PatchRequest {
+            bytes_max: PATCH_BYTES_MAX,
+            includes_binary: false,
+        }),
+    };
+    let no_differences = match request.path {
+        Some(_) => "No files differ in this path.",
+        None => "No variables or files differ.",
     };
     arguments.finish()?;
     let body = SessionDiffBody::from(files.diff(&arguments.caller, &session, request).await?);
     let list = body.lines().join("\n");
     let whole = || "the structured content has the full list".to_owned();
     let text = match list.is_empty() {
-        true => "No variables or files differ.".to_owned(),
+        true => no_differences.to_owned(),
         false => format!(
             "{}\n\n{}",
             head_and_tail(&list, LIST_BYTES_MAX, whole),

@@ -74,6 +74,7 @@ pub(super) fn definitions() -> Vec<Definition> {
                     "session": text(),
                     "from": text(),
                     "to": { "type": "string", "default": "head" },
+                    "path": string_schema("Only files in this path or glob"),
                     "patch": { "type": "boolean", "description": "Include file diffs" },
                 }),
                 &["session"],
@@ -91,7 +92,7 @@ pub(super) fn definitions() -> Vec<Definition> {
         tool::<SessionBody>(
             "session_reset",
             "Roll back a session",
-            "Rolls a session back to run number `commit` (0: empty; -1: undo the \
+            "Rolls a session back to run number `commit` (0: its start; -1: undo the \
              last run), or to `heap`.",
             input(
                 json!({ "session": text(), "commit": number(), "heap": text() }),

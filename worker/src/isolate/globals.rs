@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 use worker_protocol::{Done, Global};
 
 use super::run::Evaluator;
-use crate::prelude::Prelude;
+use crate::prelude::{Prelude, Variable};
 
 /// Maximum bytes of a rendered value to report. The hash covers the whole text.
 const SHOWN_BYTES: usize = 200;
@@ -17,49 +17,57 @@ const NAMES_MAX: usize = 10_000;
 
 impl Evaluator<'_, '_, '_> {
     /// Lists the user-defined globals: properties of the global object, top-level lexical declarations and Python's
-    /// variables.
-    pub fn globals(&mut self) -> Done {
-        let mut globals: Vec<Global> = Vec::new();
-        let mut rest_bytes_left = REST_BYTES_MAX;
-        for (name, text) in self.prelude.globals(self.scope) {
-            globals.push(global(name, &text, &mut rest_bytes_left));
+    /// variables. The warnings say what is missing from the list.
+    pub fn globals(&mut self, with_hashes: bool) -> Done {
+        let mut warnings = Vec::new();
+        let names = self.declared_names();
+        if names.len() > NAMES_MAX {
+            warnings.push(format!("only {NAMES_MAX} declarations are listed"));
         }
-        for name in self.declared_names().into_iter().take(NAMES_MAX) {
+        for name in names.iter().take(NAMES_MAX) {
             // Evaluating a bare name settles in the next microtask. An uninitialized binding throws.
-            self.evaluate(&name);
+            self.evaluate(name);
             self.scope.perform_microtask_checkpoint();
-            let text = match self.take_settled() {
-                Some(Ok(value)) => self.prelude.global_text(self.scope, value),
-                _ => "<uninitialized>".to_owned(),
-            };
-            globals.push(global(name, &text, &mut rest_bytes_left));
+            let value = self.take_settled().and_then(Result::ok);
+            Prelude::add_declaration(self.scope, name, value);
         }
+        let mut variables = Prelude::variables(self.scope, "globals", with_hashes, &mut warnings);
         if self.state.has_python.get() {
-            let taken: BTreeSet<_> = globals.iter().map(|global| global.name.clone()).collect();
-            for (mut name, text) in Prelude::python_variables(self.scope) {
-                if taken.contains(&name) {
-                    name.push_str(" (Python)");
+            let taken: BTreeSet<_> = variables.iter().map(|it| it.name.clone()).collect();
+            let python =
+                Prelude::variables(self.scope, "pythonVariables", with_hashes, &mut warnings);
+            for mut variable in python {
+                if taken.contains(&variable.name) {
+                    variable.name.push_str(" (Python)");
                 }
-                globals.push(global(name, &text, &mut rest_bytes_left));
+                variables.push(variable);
             }
         }
+        let mut rest_bytes_left = REST_BYTES_MAX;
+        let globals = variables
+            .into_iter()
+            .map(|variable| global(variable, &mut rest_bytes_left));
         Done {
-            globals,
+            globals: globals.collect(),
             globals_told: true,
+            warnings,
             ..Done::default()
         }
     }
 }
 
-fn global(name: String, text: &str, rest_bytes_left: &mut usize) -> Global {
+fn global(variable: Variable, rest_bytes_left: &mut usize) -> Global {
+    let text = variable.text;
     let shown = text.floor_char_boundary(SHOWN_BYTES);
     let rest = &text[shown..text.floor_char_boundary(shown + *rest_bytes_left)];
     *rest_bytes_left -= rest.len();
     Global {
-        name,
+        name: variable.name,
         rest: rest.to_owned(),
         text: text[..shown].to_owned(),
         text_bytes: text.len() as u64,
-        hash: Sha256::digest(text)[..16].to_vec(),
+        hash: Sha256::digest(&text)[..16].to_vec(),
+        contents_hash: variable.contents_hash,
+        unhashed: variable.unhashed,
     }
 }

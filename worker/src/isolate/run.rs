@@ -84,8 +84,8 @@ impl Isolate<'_, '_, '_> {
         let random_state = self.prelude.random_state();
         let had_python = self.state.has_python.get();
         let mut done = self.evaluator(|evaluator| {
-            if run.ask() == RunAction::Globals {
-                return evaluator.globals();
+            if matches!(run.ask(), RunAction::Globals | RunAction::HashedGlobals) {
+                return evaluator.globals(run.ask() == RunAction::HashedGlobals);
             }
             if hides_input {
                 evaluator.uncover_input();

@@ -44,6 +44,7 @@ pub static FILES: &[(&str, &str)] = files! {
     "modules/resolve" "modules/builtins" "modules/require" "modules/import" "modules/commonjs"
     "modules/diagnosis" "modules/node_globals" "modules/preload"
     "run/random" "run/start" "run/features" "run/files" "time/durations" "run/program" "run/signals"
-    "run/combinators" "run/nested_bytes" "run/disposal" "run/json" "run/render" "run/describe_error" "run/globals" "run/waits"
+    "run/combinators" "run/nested_bytes" "run/disposal" "run/json" "run/render" "run/describe_error"
+    "run/contents_hash" "run/globals" "run/waits"
     "run/connections" "run/shadowing" "run/python" "run/warm_up" "run/warm_up_tools"
 };

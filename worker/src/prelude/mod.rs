@@ -17,6 +17,7 @@ mod program;
 mod python;
 mod shadowing;
 mod shared;
+mod variables;
 mod workspace;
 
 use calls::CallCallbacks;
@@ -28,6 +29,7 @@ pub use host::{
 };
 pub use program::ProgramEvent;
 use shared::SharedWords;
+pub use variables::Variable;
 
 /// Whether a script name belongs to the prelude or a file module rather than to the submitted code.
 pub fn is_other_script(name: &str) -> bool {
@@ -57,8 +59,6 @@ pub struct Prelude {
     clear_intervals: v8::Global<v8::Function>,
     render: v8::Global<v8::Function>,
     describe_error: v8::Global<v8::Function>,
-    globals: v8::Global<v8::Function>,
-    global_text: v8::Global<v8::Function>,
     set_last_result: v8::Global<v8::Function>,
     begin_common_js: v8::Global<v8::Function>,
     resolve_import: v8::Global<v8::Function>,
@@ -181,8 +181,6 @@ impl Prelude {
             clear_intervals: function("clearIntervals"),
             render: function("render"),
             describe_error: function("describeError"),
-            globals: function("globals"),
-            global_text: function("globalText"),
             set_last_result: function("setLastResult"),
             begin_common_js: function("beginCommonJs"),
             resolve_import: function("resolveImport"),
@@ -441,20 +439,6 @@ impl Prelude {
 }
 
 impl Prelude {
-    /// The user-defined properties of the global object, with their rendered values.
-    pub fn globals(&self, scope: &mut v8::PinScope<'_, '_>) -> Vec<(String, String)> {
-        v8::scope!(let scope, scope);
-        v8::tc_scope!(let scope, scope);
-        let Some(told) = Self::call(scope, &self.globals, &[]) else {
-            return Vec::new();
-        };
-        let count = v8::Local::<v8::Array>::try_from(told).map_or(0, |told| told.length());
-        let pairs = (0..count / 2).map(|pair| 2 * pair);
-        pairs
-            .map(|at| (text(scope, told, at), text(scope, told, at + 1)))
-            .collect()
-    }
-
     /// Stores the result of a REPL input in `_`.
     pub fn set_last_result(
         &self,
@@ -464,18 +448,6 @@ impl Prelude {
         v8::scope!(let scope, scope);
         v8::tc_scope!(let scope, scope);
         let _ = Self::call(scope, &self.set_last_result, &[value]);
-    }
-
-    /// Renders a value for comparison between heaps.
-    pub fn global_text(
-        &self,
-        scope: &mut v8::PinScope<'_, '_>,
-        value: v8::Local<'_, v8::Value>,
-    ) -> String {
-        v8::scope!(let scope, scope);
-        v8::tc_scope!(let scope, scope);
-        Self::call(scope, &self.global_text, &[value])
-            .map_or_else(String::new, |text| text.to_rust_string_lossy(scope))
     }
 }
 

@@ -84,14 +84,6 @@ impl Prelude {
         })
     }
 
-    /// The names of the Python variables, with their rendered values.
-    pub fn python_variables(scope: &mut v8::PinScope<'_, '_>) -> Vec<(String, String)> {
-        v8::scope!(let scope, scope);
-        let list = host::call_internal_caught(scope, "pythonVariables", &[]);
-        let mut items = texts(scope, list).into_iter();
-        std::iter::from_fn(|| items.next().zip(items.next())).collect()
-    }
-
     /// Asks the interpreter where the user's code is.
     pub fn python_location(scope: &mut v8::PinScope<'_, '_>) -> PythonLocation {
         v8::scope!(let scope, scope);

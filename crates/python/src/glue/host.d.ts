@@ -17,6 +17,8 @@ export interface Host extends Bridge.Host {
   glueDirectory: string;
   /** The size of the native stack on which a run executes. */
   stackBytes: number;
+  /** Says if a path in `text`, which is missing in `directory`, exists in the working directory of another language. Engines up to 0.7.0 lack this. */
+  directoryHint?(text: string, directory: string): string | undefined;
   /** Asks the node for the operator's current list, with dependencies. */
   listPackages(): Package[];
   /** Returns the path of the package's archive. */
@@ -86,7 +88,10 @@ export interface Interpreter {
   watchCleanup(): void;
   /** Whether the running Python code is the clean-up of a cancelled task. */
   isInCleanup(): boolean;
-  variables(): { name: string; text: string }[];
+  /** Engines up to 0.7.0 ask for no hashes. */
+  variables(withHashes?: boolean): { name: string; text: string; hash?: string; unhashed?: string }[];
+  /** Python's working directory. */
+  directory(): string;
   /** Where the user's code is executing or waiting. May be called from an interrupt. */
   location(): SourceLocation | undefined;
 }

@@ -72,6 +72,7 @@ export async function start(host) {
     schedule: scheduler.schedule,
     when_idle: scheduler.whenIdle,
     forget_symbols: (/** @type {string} */ directory) => forgetSymbols(module, directory),
+    directory_hint: (/** @type {string} */ text) => host.directoryHint?.(text, module.FS.cwd()),
     locate: () => void frames.location(undefined),
     track_generator: reseeder.track.bind(reseeder),
     set_seeded: reseeder.setSeeded.bind(reseeder),
@@ -161,7 +162,8 @@ export async function start(host) {
     cancel: () => entry.cancel(),
     watchCleanup: () => withLock(() => entry.watch_cleanup()),
     isInCleanup: () => withLock(() => entry.is_in_cleanup()),
-    variables: () => parse(entry.variables()),
+    variables: (withHashes = false) => parse(entry.variables(withHashes)),
+    directory: () => module.FS.cwd(),
     location: () => frames.location(current?.thread),
   };
 }

@@ -19,20 +19,29 @@ type Side<'a> = Option<&'a FileVersion>;
 
 /// The patch that `git apply` turns into these changes.
 pub fn git_patch(changes: &[FileChange]) -> Vec<u8> {
-    let mut patch = String::new();
     let differ = UnifiedDiffer::start();
-    for change in changes {
-        let (before, after) = (change.before.as_ref(), change.after.as_ref());
-        let is_link = |it: &FileVersion| it.kind == FileKind::Link;
-        // Git writes a change between a file and a link as a deletion and an addition.
-        if (before.zip(after)).is_some_and(|(old, new)| is_link(old) != is_link(new)) {
-            write_file(&mut patch, &change.path, before, None, differ);
-            write_file(&mut patch, &change.path, None, after, differ);
-        } else {
-            write_file(&mut patch, &change.path, before, after, differ);
-        }
+    let patches = changes.iter().map(|change| file_patch(change, differ));
+    patches.collect::<String>().into_bytes()
+}
+
+/// The part of a patch for one change.
+pub(crate) fn file_patch(change: &FileChange, differ: UnifiedDiffer) -> String {
+    let mut patch = String::new();
+    let (before, after) = (change.before.as_ref(), change.after.as_ref());
+    let is_link = |it: &FileVersion| it.kind == FileKind::Link;
+    // Git writes a change between a file and a link as a deletion and an addition.
+    if (before.zip(after)).is_some_and(|(old, new)| is_link(old) != is_link(new)) {
+        write_file(&mut patch, &change.path, before, None, differ);
+        write_file(&mut patch, &change.path, None, after, differ);
+    } else {
+        write_file(&mut patch, &change.path, before, after, differ);
     }
-    patch.into_bytes()
+    patch
+}
+
+/// Whether a patch shows these contents as lines.
+pub(crate) fn is_text(bytes: &[u8]) -> bool {
+    text(bytes).is_some()
 }
 
 fn write_file(patch: &mut String, path: &str, old: Side<'_>, new: Side<'_>, differ: UnifiedDiffer) {

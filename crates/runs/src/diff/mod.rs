@@ -13,6 +13,7 @@ mod version;
 
 pub use align::align;
 pub use git::git_patch;
+pub(crate) use git::{file_patch, is_text};
 pub use listing::is_unchanged;
 pub use listing::{Listing, differing_entries};
 pub use replacements::{Replacement, line_number, replace, replacement_hunks};

@@ -20,13 +20,7 @@ impl UnifiedDiffer {
         }
     }
 
-    /// The diff of one file. A side is `None` if the file does not exist there.
-    pub fn file(self, path: &str, old: Option<&str>, new: Option<&str>) -> String {
-        let [old_name, new_name] = ["a", "b"].map(|side| quoted_path(&format!("{side}/{path}")));
-        self.named(&old_name, old, &new_name, new)
-    }
-
-    /// Like [`Self::file`], with names that are already quoted.
+    /// The diff of one file, whose names are already quoted. A side is `None` if the file does not exist there.
     pub(super) fn named(
         self,
         old_name: &str,
@@ -65,7 +59,8 @@ mod tests {
     use super::*;
 
     fn diff(path: &str, old: Option<&str>, new: Option<&str>) -> String {
-        UnifiedDiffer::start().file(path, old, new)
+        let [old_name, new_name] = ["a", "b"].map(|side| quoted_path(&format!("{side}/{path}")));
+        UnifiedDiffer::start().named(&old_name, old, &new_name, new)
     }
 
     #[test]

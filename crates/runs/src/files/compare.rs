@@ -1,12 +1,16 @@
 //! Compares the variables and files of two states of a session.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
 use common::caller::{Caller, Owner};
 use futures::TryStreamExt as _;
 use sessions::{Comparison, HeapId, Point};
 
-use super::patch_limits::{PatchOmission, PatchWriter};
+use super::diff_paths::{PathFilter, tool_directory};
+use super::patch_limits::{PatchOmission, PatchRequest, PatchWriter};
 use super::{Error, Files, PERMIT_TIMEOUT};
-use crate::diff::{Listing, differing_entries};
+use crate::diff::Listing;
 use crate::workspace::{Entry, EntryKind, FileLookup, FilePath, FileQuery, Refusal};
 
 /// Maximum number of concurrent diffs. Each holds two complete file listings in memory.
@@ -14,6 +18,9 @@ pub(super) const DIFFS_MAX: usize = 1;
 /// Maximum bytes that one diff reads to find out whether rewritten files of equal size still have equal contents.
 /// Beyond that, a rewritten file counts as changed.
 const COMPARED_BYTES_MAX: u64 = 64 << 20;
+/// Maximum number of tools' directories that a diff names.
+const TOOL_DIRECTORIES_MAX: usize = 20;
+const PERMISSION_BITS: u32 = 0o7777;
 
 /// The two states to compare, and the size of the answer.
 #[derive(Clone, Debug)]
@@ -25,33 +32,47 @@ pub struct DiffRequest {
     pub to: Option<String>,
     /// Maximum number of files to list.
     pub files_max: usize,
-    /// Maximum total size of the unified diffs, or `None` for no unified diffs.
-    pub patch_bytes_max: Option<usize>,
+    /// Compares only the files that match this path or glob pattern, and no variables.
+    pub path: Option<String>,
+    /// The patches to write, if any.
+    pub patches: Option<PatchRequest>,
 }
 
 /// The differences between two states.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct SessionDiff {
-    /// The two heaps, and the variables that differ.
+    /// The first heap, or `None` for the empty one.
+    pub from: Option<HeapId>,
+    /// The second heap.
+    pub to: Option<HeapId>,
+    /// The variables that differ, or may differ.
     pub variables: Comparison,
-    /// The files that differ, ordered by path.
+    /// The files that differ, ordered by path, with those in `/tmp` last.
     pub files: Vec<FileDifference>,
     /// The number of further files that differ.
     pub files_omitted: usize,
+    /// How many of those are in each directory that a tool has filled.
+    pub tool_directories: BTreeMap<String, usize>,
+    /// The number of rewritten files that count as changed without having been read.
+    pub files_unread: usize,
+    /// The request's `path`, if it matches nothing in either state.
+    pub unmatched_path: Option<String>,
     /// Why the files could not be compared.
     pub refusal: Option<Refusal>,
 }
 
-/// A file or symbolic link that was added, changed or removed.
+/// A file, symbolic link or directory that was added, changed or removed.
 #[derive(Clone, Debug)]
 pub struct FileDifference {
-    /// The path relative to the workspace.
+    /// The path relative to the workspace, or the absolute path in `/tmp`. That of a directory ends with a slash.
     pub path: String,
     /// The size in the first state, if the file exists there.
     pub before_bytes: Option<u64>,
     /// The size in the second state, if the file exists there.
     pub after_bytes: Option<u64>,
-    /// The unified diff, if one was requested.
+    /// The permissions in both states, if they differ.
+    pub modes: Option<(u32, u32)>,
+    /// The git patch, if one was requested.
     pub patch: Option<Result<String, PatchOmission>>,
 }
 
@@ -67,7 +88,7 @@ impl State {
     fn point(self) -> Point {
         match self {
             Self::Point(point) => point,
-            Self::Session(head) => head.map_or(Point::Number(0), Point::Heap),
+            Self::Session(head) => head.map_or(Point::Empty, Point::Heap),
         }
     }
 }
@@ -98,15 +119,17 @@ impl Files {
         let _permit = permit.ok_or(sessions::Error::Busy {
             operations: "diffs",
         })?;
-        let limits = self.executions.runs().largest_limits();
-        // Boxed because the futures that wait for the cluster and a process are large.
-        let variables = Box::pin(self.sessions()?.compare(caller, session, from, to, limits));
+        let sessions = self.sessions()?;
+        let [from, to] = sessions.heaps_at(caller, session, from, to).await?;
         let mut diff = SessionDiff {
-            variables: variables.await?,
-            files: Vec::new(),
-            files_omitted: 0,
-            refusal: None,
+            from,
+            to,
+            ..SessionDiff::default()
         };
+        if request.path.is_none() {
+            let limits = self.executions.runs().largest_limits();
+            diff.variables = sessions.compare(&caller.owner, from, to, limits).await?;
+        }
         match Box::pin(self.add_files(&caller.owner, &mut diff, &request)).await {
             Ok(()) => {}
             Err(Error::Refused(refusal)) => diff.refusal = Some(refusal),
@@ -149,32 +172,86 @@ impl Files {
         diff: &mut SessionDiff,
         request: &DiffRequest,
     ) -> Result<(), Error> {
-        let before = self.listing(owner, diff.variables.from).await?;
-        let after = self.listing(owner, diff.variables.to).await?;
-        let mut patches = request.patch_bytes_max.map(PatchWriter::new);
-        let mut compared_bytes_left = COMPARED_BYTES_MAX;
-        for (path, old, new) in differing_entries(&before, &after) {
-            if let Some((old, new)) = old.zip(new)
-                && self.is_same(old, new, &mut compared_bytes_left).await?
-            {
+        let before = Box::pin(self.tree(owner, diff.from)).await?;
+        let after = Box::pin(self.tree(owner, diff.to)).await?;
+        let filter = request.path.as_deref().map(PathFilter::new);
+        let paths: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
+        let mut paths: Vec<(Option<&str>, &String)> = paths
+            .into_iter()
+            .filter(|path| filter.as_ref().is_none_or(|it| it.matches(path)))
+            .map(|path| {
+                (
+                    tool_directory(path, [&before, &after], filter.as_ref()),
+                    path,
+                )
+            })
+            .collect();
+        if paths.is_empty() {
+            diff.unmatched_path.clone_from(&request.path);
+        }
+        // The limits go to the workspace's own files first.
+        paths.sort_by_key(|(directory, path)| (directory.is_some(), path.starts_with('/')));
+        let mut patches = request.patches.map(PatchWriter::new);
+        let mut bytes_left = COMPARED_BYTES_MAX;
+        for (directory, path) in paths {
+            let (old, new) = (before.get(path), after.get(path));
+            let (mut has_same_contents, mut modes) = (false, None);
+            if let Some((old, new)) = old.zip(new) {
+                let is_same = self.is_same(old, new, &mut bytes_left).await?;
+                diff.files_unread += usize::from(is_same.is_none());
+                has_same_contents = is_same == Some(true);
+                modes = changed_modes(old, new);
+                if has_same_contents && modes.is_none() {
+                    continue;
+                }
+            } else if has_children(&before, path) || has_children(&after, path) {
+                // Its files imply the directory.
                 continue;
             }
-            if diff.files.len() == request.files_max {
+            if let Some(directory) = directory
+                && (diff.tool_directories.len() < TOOL_DIRECTORIES_MAX
+                    || diff.tool_directories.contains_key(directory))
+            {
+                *diff.tool_directories.entry(directory.into()).or_default() += 1;
+            }
+            if directory.is_some() || diff.files.len() == request.files_max {
                 diff.files_omitted += 1;
                 continue;
             }
             let patch = match &mut patches {
-                Some(patches) => Some(patches.write(self, path, old, new).await?),
+                Some(writer) => Some(
+                    writer
+                        .write(self, path, old, new, has_same_contents)
+                        .await?,
+                ),
                 None => None,
             };
             diff.files.push(FileDifference {
                 path: path.clone(),
                 before_bytes: old.map(size_of_entry),
                 after_bytes: new.map(size_of_entry),
+                modes,
                 patch,
             });
         }
         Ok(())
+    }
+
+    /// Lists everything in a heap's workspace and `/tmp`, under the paths of [`FileDifference`].
+    async fn tree(&self, owner: &Owner, heap: Option<HeapId>) -> Result<Listing, Error> {
+        let tmp = FilePath::of_request("/tmp")?;
+        let mut tree = Listing::new();
+        for (root, prefix) in [(FilePath::workspace(), ""), (tmp, "/tmp/")] {
+            for entry in Box::pin(self.entries_below(owner, heap, root, &[])).await? {
+                let slash = if entry.kind == EntryKind::Directory {
+                    "/"
+                } else {
+                    ""
+                };
+                tree.insert(format!("{prefix}{}{slash}", entry.name), entry);
+            }
+        }
+        Ok(tree)
     }
 
     /// Lists the files and symbolic links of a heap that the caller is known to have access to.
@@ -189,11 +266,24 @@ impl Files {
         heap: Option<HeapId>,
         skipped: &[String],
     ) -> Result<Listing, Error> {
+        let entries = self.entries_below(owner, heap, FilePath::workspace(), skipped);
+        let entries = entries.await?.into_iter();
+        let files = entries.filter(|it| it.kind != EntryKind::Directory);
+        Ok(files.map(|it| (it.name.clone(), it)).collect())
+    }
+
+    async fn entries_below(
+        &self,
+        owner: &Owner,
+        heap: Option<HeapId>,
+        root: FilePath,
+        skipped: &[String],
+    ) -> Result<Vec<Entry>, Error> {
         if heap.is_none() {
-            return Ok(Listing::new());
+            return Ok(Vec::new());
         }
         let query = FileQuery {
-            paths: &[FilePath::workspace()],
+            paths: &[root],
             deep: true,
             all_contents: true,
         };
@@ -204,32 +294,31 @@ impl Files {
             .sessions()?
             .inspect_at(owner, None, heap, look, Some(terms));
         let found = FileLookup::parse_all(&Box::pin(done).await?)?.pop();
-        let entries = match found.ok_or(Refusal::NoFiles)? {
-            Ok(found) => found.in_heap(heap).below,
-            Err(Refusal::NotFound { .. }) => Vec::new(),
-            Err(refusal) => return Err(refusal.into()),
-        };
-        let files = entries
-            .into_iter()
-            .filter(|it| it.kind != EntryKind::Directory);
-        Ok(files.map(|it| (it.name.clone(), it)).collect())
+        match found.ok_or(Refusal::NoFiles)? {
+            Ok(found) => Ok(found.in_heap(heap).below),
+            Err(Refusal::NotFound { .. }) => Ok(Vec::new()),
+            Err(refusal) => Err(refusal.into()),
+        }
     }
 
-    async fn is_same(&self, old: &Entry, new: &Entry, bytes_left: &mut u64) -> Result<bool, Error> {
-        if old.target.is_some() || new.target.is_some() {
-            return Ok(old.target == new.target);
+    /// Whether two entries have the same contents, or `None` if reading them would exceed `bytes_left`.
+    async fn is_same(
+        &self,
+        old: &Entry,
+        new: &Entry,
+        bytes_left: &mut u64,
+    ) -> Result<Option<bool>, Error> {
+        if old.target.is_some() || new.target.is_some() || old.kind == EntryKind::Directory {
+            return Ok(Some(old.target == new.target));
         }
-        if old.bytes != new.bytes {
-            return Ok(false);
-        }
-        if old.is_stored_like(new) {
-            return Ok(true);
+        if old.bytes != new.bytes || old.is_stored_like(new) {
+            return Ok(Some(old.bytes == new.bytes));
         }
         let Some(left) = bytes_left.checked_sub(old.bytes.saturating_mul(2)) else {
-            return Ok(old.tag == new.tag);
+            return Ok(None);
         };
         *bytes_left = left;
-        Ok(self.contents(old).await? == self.contents(new).await?)
+        Ok(Some(self.contents(old).await? == self.contents(new).await?))
     }
 
     /// Reads a whole file. The caller must have checked its size.
@@ -239,8 +328,22 @@ impl Files {
     }
 }
 
-/// The size as `lstat` reports it.
+/// A link reports the mode of its target.
+fn changed_modes(old: &Entry, new: &Entry) -> Option<(u32, u32)> {
+    let modes = (old.mode & PERMISSION_BITS, new.mode & PERMISSION_BITS);
+    (old.target.is_none() && new.target.is_none() && modes.0 != modes.1).then_some(modes)
+}
+
+fn has_children(tree: &Listing, path: &str) -> bool {
+    let mut following = tree.range::<str, _>((Bound::Excluded(path), Bound::Unbounded));
+    path.ends_with('/') && following.next().is_some_and(|(it, _)| it.starts_with(path))
+}
+
+/// The size of a file's contents, or of a link's target.
 fn size_of_entry(entry: &Entry) -> u64 {
+    if entry.kind == EntryKind::Directory {
+        return 0;
+    }
     let target = entry.target.as_ref();
     target.map_or(entry.bytes, |it| it.len() as u64)
 }

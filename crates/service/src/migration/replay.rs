@@ -2,7 +2,7 @@
 //!
 //! Equal responses do not prove equal state: `const id = crypto.randomUUID()` has no result. The original heap cannot
 //! be read while its engine is suspended, so the history is replayed twice, and the two states are compared.
-//! Two replays can agree on a date or a coin flip, and a comparison cannot see into closures, so the worker must also
+//! Two replays can agree on a date or a coin flip, and a comparison cannot read every value, so the worker must also
 //! confirm that no run read a clock or random numbers.
 
 use std::time::Duration;
@@ -45,10 +45,22 @@ const VOLATILE_EXPRESSIONS: [&str; 12] = [
 ];
 
 /// Returns an expression in `code` whose value may differ in a replay.
-pub fn volatile_expression(code: &str) -> Option<&'static str> {
+fn volatile_expression(code: &str) -> Option<&'static str> {
     VOLATILE_EXPRESSIONS
         .into_iter()
         .find(|expression| code.contains(expression))
+}
+
+/// Why the replay of `code` may have stored other values than the original run, as a predicate such as "uses `Date.now`".
+pub fn volatile_cause(code: &str, read_clock_or_random: Option<bool>) -> Option<String> {
+    match (volatile_expression(code), read_clock_or_random) {
+        (Some(expression), _) => Some(format!("uses `{expression}`")),
+        (None, Some(true)) => Some("read a clock or random numbers".to_owned()),
+        (None, None) => Some(
+            "was replayed by a version that does not track clocks and random numbers".to_owned(),
+        ),
+        (None, Some(false)) => None,
+    }
 }
 
 /// Deletes those of `heaps`, which are ordered oldest first, that nothing refers to.
@@ -179,7 +191,8 @@ impl<'a> Replayer<'a> {
             from: Some(first.to_string()),
             to: Some(second.to_string()),
             files_max: 1,
-            patch_bytes_max: None,
+            path: None,
+            patches: None,
         };
         let diff = Box::pin(self.files.diff(self.caller, session, request)).await?;
         if let Some(refusal) = diff.refusal {
@@ -190,7 +203,8 @@ impl<'a> Replayer<'a> {
             .differences
             .first()
             .map(|variable| ("variable", &variable.name));
-        let file = diff.files.first().map(|file| ("file", &file.path));
+        let path = diff.files.first().map(|file| &file.path);
+        let file = (path.or(diff.tool_directories.keys().next())).map(|path| ("file", path));
         match variable.or(file) {
             Some((kind, name)) => Err(Obstacle::StateDiffers {
                 kind,
@@ -216,7 +230,6 @@ impl<'a> Replayer<'a> {
         let commit = sessions.commit_at(original).await?;
         let (code, language, reply) = Box::pin(sessions.run_of(original)).await?;
         let reply = StoredReply::of_commit(original, &reply)?;
-        let expression = volatile_expression(&code);
         let request = ExecutionRequest {
             code,
             language,
@@ -229,16 +242,7 @@ impl<'a> Replayer<'a> {
             ..ExecutionRequest::new(self.caller)
         };
         let execution = self.execute(&request).await?;
-        let cause = match (expression, execution.reply.read_clock_or_random) {
-            (Some(expression), _) => Some(format!("uses `{expression}`")),
-            (None, Some(true)) => Some("read a clock or random numbers".to_owned()),
-            (None, None) => Some(
-                "was replayed by a version that does not track clocks and random numbers"
-                    .to_owned(),
-            ),
-            (None, Some(false)) => None,
-        };
-        if let Some(cause) = cause {
+        if let Some(cause) = volatile_cause(&request.code, execution.reply.read_clock_or_random) {
             self.volatile_run.get_or_insert((commit.number, cause));
         }
         let is_same = RunResponse::from(reply).is_reproduced_by(&execution.reply.into());

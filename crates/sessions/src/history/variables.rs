@@ -59,7 +59,7 @@ impl Sessions {
         };
         let lender = caller.name(name);
         let globals = Box::pin(self.inner.globals(&inspector, Some(&lender), heap, limits)).await?;
-        let variables = globals.into_values().map(|global| Variable {
+        let variables = globals.by_name.into_values().map(|global| Variable {
             name: global.name,
             text: format!("{}{}", global.text, global.rest),
             bytes: global.text_bytes,

@@ -26,6 +26,8 @@ pub enum RunAction {
     Globals = 1,
     /// Render the code, which is an SVG document, and return the PNG as the picture. No JavaScript runs.
     RenderSvg = 2,
+    /// Like [`Self::Globals`], with a hash of each value's contents. Workers up to 0.7.0 evaluate the code instead.
+    HashedGlobals = 3,
 }
 
 /// A request to run code, with its limits.
@@ -209,6 +211,12 @@ pub struct Global {
     /// The text that follows the prefix, as far as the worker's size budget allows.
     #[prost(string, tag = "5")]
     pub rest: String,
+    /// For [`RunAction::HashedGlobals`], a hash of what the value refers to. Empty if that is too large.
+    #[prost(string, tag = "6")]
+    pub contents_hash: String,
+    /// What `contents_hash` leaves out, such as `a generator`. Both are empty if the heap's code cannot hash values.
+    #[prost(string, tag = "7")]
+    pub unhashed: String,
 }
 
 /// Which kind of failure a [`ScriptError`] is.

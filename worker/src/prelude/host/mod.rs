@@ -19,6 +19,7 @@ mod clone;
 mod compression;
 mod control;
 mod crypto;
+mod hidden_state;
 mod http_parser;
 mod idna;
 mod inspect;
@@ -157,6 +158,7 @@ pub fn object<'s>(scope: &mut v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Object>
     modules::install(scope, host);
     module_text::install(scope, host);
     inspect::install(scope, host);
+    hidden_state::install(scope, host);
     text::install(scope, host);
     base64::install(scope, host);
     buffer_text::install(scope, host);

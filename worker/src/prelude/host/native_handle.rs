@@ -50,6 +50,12 @@ fn mark<'s>(scope: &v8::PinScope<'s, '_>) -> v8::Local<'s, v8::Private> {
     })
 }
 
+/// Whether `value` came from `create_handle`.
+pub fn is_handle(scope: &v8::PinScope<'_, '_>, value: v8::Local<'_, v8::Value>) -> bool {
+    v8::Local::<v8::ArrayBuffer>::try_from(value)
+        .is_ok_and(|buffer| buffer.has_private(scope, mark(scope)) == Some(true))
+}
+
 /// Drops the value. V8 calls this when it frees the buffer.
 unsafe extern "C" fn drop_handle_storage<T, const ROOM: usize>(
     held: *mut c_void,

@@ -38,6 +38,8 @@ mod field {
     pub const CELL_VALUE: usize = 1;
 }
 
+/// `Internals::kMapInstanceTypeOffset`, in bytes.
+const INSTANCE_TYPE_OFFSET: usize = 12;
 /// V8's built-in closures have small contexts. A larger one is the native context.
 const BUILTIN_CONTEXT_SLOTS_MAX: usize = 32;
 /// Bounds the recursion of [`Search::interest`].
@@ -113,10 +115,10 @@ fn new_search(arguments: &v8::FunctionCallbackArguments<'_>, goal: Goal) -> Sear
 /// A word of V8's heap: a small integer, or the address of a live object plus one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(transparent)]
-struct Tagged(usize);
+pub(super) struct Tagged(usize);
 
 impl Tagged {
-    fn of(value: v8::Local<'_, v8::Value>) -> Self {
+    pub fn of(value: v8::Local<'_, v8::Value>) -> Self {
         // SAFETY: a handle points to the tagged word of its value.
         unsafe { (&raw const *value).cast::<Self>().read() }
     }
@@ -146,6 +148,22 @@ impl Tagged {
         // SAFETY: every object starts with its map.
         let read = || unsafe { self.field(field::MAP) };
         self.integer().is_none().then(read)
+    }
+
+    /// V8's `InstanceType`. Small integers have none.
+    pub fn instance_type(self) -> Option<u16> {
+        // SAFETY: every map has this field.
+        let read = |map: Self| unsafe { ((map.0 - 1 + INSTANCE_TYPE_OFFSET) as *const u16).read() };
+        self.map().map(read)
+    }
+
+    /// The context of the code that created a function.
+    ///
+    /// # Safety
+    /// `self` is a function that has a script, unlike a bound function or a proxy.
+    pub unsafe fn function_context(self) -> Self {
+        // SAFETY: guaranteed by the caller.
+        unsafe { self.field(field::FUNCTION_CONTEXT) }
     }
 
     fn is_pending_promise(self) -> bool {
@@ -187,7 +205,7 @@ impl Tagged {
     }
 
     /// The context around this one. The outermost is the native context, which has V8's own data and no variables.
-    fn outer_context(self) -> Option<Self> {
+    pub fn outer_context(self) -> Option<Self> {
         // SAFETY: every context has this slot.
         let read = || unsafe { self.field(field::CONTEXT_PREVIOUS) };
         let outer = self.data().is_context().then(read);
@@ -208,7 +226,7 @@ impl Tagged {
     }
 
     /// The variables of a context. Empty for any other object.
-    fn variables(self) -> impl ExactSizeIterator<Item = Self> {
+    pub fn variables(self) -> impl ExactSizeIterator<Item = Self> {
         // SAFETY: in a context, this field holds the number of slots.
         let read = || unsafe { self.field(field::CONTEXT_LENGTH) }.integer();
         let slots = self.data().is_context().then(read).flatten().unwrap_or(0);

@@ -12,6 +12,7 @@ from . import (
     bridge,
     bytecode,
     cells,
+    contents_hash,
     event_loop,
     exits,
     figures,
@@ -270,10 +271,14 @@ def _try_flush(stream: Any) -> bool:
     return True
 
 
-def variables() -> str:
-    listed = [
-        (name, value)
-        for name, value in _namespace.items()
-        if isinstance(name, str) and not (name.startswith("__") and name.endswith("__")) and not (name == "input" and value is None)
-    ]
-    return _encode([{"name": name, "text": texts.describe_variable(value, VARIABLE_BYTES_MAX)} for name, value in listed[:VARIABLES_MAX]])
+def variables(with_hashes: bool) -> str:
+    def is_listed(name: str, value: object) -> bool:
+        if name.startswith("__") and name.endswith("__"):
+            return with_hashes and name not in contents_hash.MODULE_ATTRIBUTES
+        return name != "input" or value is not None
+
+    listed = [(name, value) for name, value in _namespace.items() if isinstance(name, str) and is_listed(name, value)][:VARIABLES_MAX]
+    # Before the texts, because a `__repr__` can change values.
+    hashes = contents_hash.hash_values(value for _, value in listed) if with_hashes else [{}] * len(listed)
+    rows = zip(listed, hashes, strict=True)
+    return _encode([{"name": name, "text": texts.describe_variable(value, VARIABLE_BYTES_MAX), **hashed} for (name, value), hashed in rows])

@@ -135,7 +135,7 @@ class _Printer:
 
 
 class _VariablePrinter(_Printer):
-    """Heaps are compared by these texts, so they show an instance's attributes and omit its address."""
+    """Diffs print and compare these texts, so they show an instance's attributes and omit its address."""
 
     def _format_object(self, value: object) -> str:
         kind = type(value)

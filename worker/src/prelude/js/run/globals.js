@@ -4,7 +4,7 @@ const {
   FunctionPrototypeToString, ObjectHasOwn, ObjectIs, ReflectDefineProperty, ReflectGetOwnPropertyDescriptor, ReflectOwnKeys,
   globalThis, list,
 } = internal.primordials;
-const { inspect, touchedGlobals } = internal;
+const { createContentsHasher, inspect, touchedGlobals } = internal;
 
 // More names than that are not told.
 const NAMES_MAX = 10000;
@@ -26,7 +26,7 @@ for (let i = 0; i < ownKeys.length; i++) {
 }
 
 // A function is what it says: a console shows no more of it than its name.
-internal.globalText = (value) => {
+const globalText = (value) => {
   if (typeof value !== "function") return inspect(value, DEPTH_MAX, CHARS_MAX, CHARS_MAX);
   try {
     return FunctionPrototypeToString(value);
@@ -54,19 +54,41 @@ internal.setLastResult = (value) => {
   if (!ObjectHasOwn(globalThis, "_")) ReflectDefineProperty(globalThis, "_", LAST_RESULT);
 };
 
-// Names and texts in turn.
-internal.globals = () => {
-  const told = list();
+const UNINITIALIZED = { __proto__: null };
+/** The lexical declarations, which Rust adds in a fork that is then discarded. @type {{ name: string, value: unknown }[]} */
+const declarations = list();
+
+internal.addDeclaration = (...given) => {
+  declarations[declarations.length] = { name: given[0], value: given.length > 1 ? given[1] : UNINITIALIZED };
+};
+
+internal.globals = (withHashes) => {
+  const variables = list();
   const keys = ReflectOwnKeys(globalThis);
-  for (let i = 0; i < keys.length && told.length < 2 * NAMES_MAX; i++) {
+  let warning = "";
+  for (let i = 0; i < keys.length && warning === ""; i++) {
     const key = keys[i];
     if (typeof key !== "string") continue;
     const value = dataOf(key);
     if (key in own && ObjectIs(value, key in touchedGlobals ? touchedGlobals[key] : own[key])) continue;
     if (value === ACCESSOR && ReflectGetOwnPropertyDescriptor(globalThis, key)?.get === LAST_RESULT.get) continue;
-    const text = value === ACCESSOR ? "[Accessor]" : internal.globalText(value);
-    told[told.length] = key;
-    told[told.length] = text;
+    if (variables.length === NAMES_MAX) warning = `only ${NAMES_MAX} properties of the global object are listed`;
+    else variables[variables.length] = { name: key, value };
   }
-  return told;
+  for (let i = 0; i < declarations.length; i++) variables[variables.length] = declarations[i];
+  const values = { __proto__: null };
+  for (let i = 0; i < variables.length; i++) values[variables[i].name] = variables[i].value;
+  const hash = withHashes ? createContentsHasher(values) : () => ({ hash: "", unhashed: "" });
+  const rows = list();
+  for (let i = 0; i < variables.length; i++) {
+    const { name, value } = variables[i];
+    const contents = hash(value === ACCESSOR ? ReflectGetOwnPropertyDescriptor(globalThis, name) : value);
+    rows[i] = [name, "", contents.hash, contents.unhashed];
+  }
+  // After the hashes, because printing an error can call `Error.prepareStackTrace`.
+  for (let i = 0; i < variables.length; i++) {
+    const { value } = variables[i];
+    rows[i][1] = value === ACCESSOR ? "[Accessor]" : value === UNINITIALIZED ? "<uninitialized>" : globalText(value);
+  }
+  return [rows, warning];
 };

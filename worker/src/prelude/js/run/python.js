@@ -75,6 +75,8 @@ const load = async () => {
     ...runtime,
     builtins: { clearTimeout, fetch, setTimeout, signal, sleep },
     callWithOrigin: (/** @type {() => unknown} */ start) => (currentOrigin() === CLEANUP ? asCleanup(start, undefined, []) : start()),
+    directoryHint: (/** @type {string} */ text, /** @type {string} */ directory) =>
+      requireBuiltin("internal:workspace/other_directories").hint("Python", directory, text),
     fatal: abortPython,
     fillSeed,
     multiplyMatrices,
@@ -152,15 +154,17 @@ internal.describePythonError = (thrown) => {
   ];
 };
 
-internal.pythonVariables = () => {
-  const variables = currentInterpreter()?.variables() ?? list();
-  const items = list();
+internal.pythonVariables = (withHashes) => {
+  const variables = currentInterpreter()?.variables(withHashes) ?? list();
+  const rows = list();
   for (let i = 0; i < variables.length && i < VARIABLES_MAX; i++) {
-    items[2 * i] = variables[i].name;
-    items[2 * i + 1] = variables[i].text;
+    const { name, text, hash = "", unhashed = "" } = variables[i];
+    rows[i] = [name, text, hash, unhashed];
   }
-  return items;
+  return [rows, variables.length < VARIABLES_MAX ? "" : `only ${VARIABLES_MAX} Python variables are listed`];
 };
+
+internal.pythonDirectory = () => currentInterpreter()?.directory?.();
 
 internal.pythonLocation = () => {
   const location = currentInterpreter()?.location();

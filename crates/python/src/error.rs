@@ -55,6 +55,16 @@ pub enum Error {
         "the package {name} has no module {module}; install the right package with `%pip install NAME`"
     )]
     NoModule { name: String, module: String },
+    #[error(
+        "{file} has the hash sha256:{sha256}, which is not among those given with --hash; if you trust this file, add its \
+         hash. A WebAssembly wheel never has the hash of a native one"
+    )]
+    HashMismatch { file: String, sha256: String },
+    #[error(
+        "with --hash or --require-hashes, every package needs a version pinned by == and a hash, but {wanted} lacks one; \
+         add it to the requirements"
+    )]
+    HashMissing { wanted: String },
     #[error("{file} is not a valid wheel; choose another version")]
     InvalidWheel { file: String },
     #[error(

@@ -1,14 +1,20 @@
 //! Chooses one wheel for each requested package and each dependency, by a depth-first search with backjumping.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use base::erased::boxed;
 use common::caller::Owner;
+use common::config::PythonRequirement;
+use pep440_rs::Version;
+use serde::Deserialize;
+use url::Url;
 
 use super::demands::{self, Choice, Demand, DemandKind};
 use super::distribution::Wheel;
 use super::error::Error;
+use super::index::WheelLink;
 use super::lock_file::LockFile;
 use super::sources::{Candidate, Sources, WheelFile};
 
@@ -37,6 +43,25 @@ pub struct SessionConstraints<'a> {
     pub listed: &'a [Wheel],
     /// The dependencies of listed packages, which code may also request.
     pub implied: &'a BTreeSet<String>,
+    /// The code's own limits on versions, which add no package.
+    pub constraints: &'a [PythonRequirement],
+    pub options: &'a InstallOptions,
+}
+
+/// The options of `pip install` that affect which wheels are chosen.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct InstallOptions {
+    /// `--hash`: the SHA-256 hashes that a package's wheel may have, by name.
+    hashes: BTreeMap<String, BTreeSet<String>>,
+    /// Whether every new package must be in `hashes`, and pinned.
+    requires_hashes: bool,
+    /// `--no-deps`.
+    omits_dependencies: bool,
+    /// `--pre`.
+    allows_prereleases: bool,
+    /// `--upgrade`.
+    pub upgrades: bool,
 }
 
 #[derive(Default)]
@@ -75,7 +100,9 @@ impl Resolver<'_> {
             match demands::collect(roots, &search.chosen, self.lock) {
                 Err((name, error)) => search.backjump([name].into(), error)?,
                 Ok(demands) => {
+                    let demands = self.constrained(demands);
                     self.check_allowed(&demands)?;
+                    self.check_hashed(&demands)?;
                     if let Some((demand, error)) = self.violation(&search, &demands) {
                         search.revise(demand, error)?;
                     } else if let Some(name) = self.next_package(&search, &demands) {
@@ -90,20 +117,100 @@ impl Resolver<'_> {
         Err(Error::TooComplex { max: STEPS_MAX })
     }
 
-    fn check_allowed(&self, demands: &[Demand]) -> Result<(), Error> {
+    /// Returns demands for the newest versions that the index has for `roots`.
+    #[boxed]
+    pub async fn newest_versions(&self, roots: &[Demand]) -> Result<Vec<Demand>, Error> {
+        let demands = self.constrained(roots.to_vec());
+        let names: BTreeSet<_> = roots.iter().map(|root| &root.requirement.name).collect();
+        let mut newest = Vec::new();
+        for name in names {
+            if name == NUMPY || !self.is_allowed(name) {
+                continue;
+            }
+            let mut own = demands.clone();
+            own.retain(|demand| demand.requirement.name == *name);
+            if let Some((links, _)) = self.links(name, &own).await?
+                && let Some(link) = links.first()
+            {
+                let requirement = PythonRequirement::parse(&format!("{name}>={}", link.version));
+                newest.extend(requirement.map(|it| Demand::root(it, DemandKind::Requested)));
+            }
+        }
+        Ok(newest)
+    }
+
+    fn options(&self) -> Option<&InstallOptions> {
+        Some(self.session.as_ref()?.options)
+    }
+
+    /// Applies `--no-deps`, and adds the constraints on the packages that remain.
+    fn constrained(&self, mut demands: Vec<Demand>) -> Vec<Demand> {
         let Some(session) = &self.session else {
+            return demands;
+        };
+        if session.options.omits_dependencies {
+            demands.retain(|demand| demand.dependent.is_none());
+        }
+        for constraint in session.constraints {
+            let matching = demands
+                .iter()
+                .filter(|demand| demand.requirement.name == constraint.name);
+            // A constraint must not make an optional package necessary.
+            if let Some(demand) = matching.min_by_key(|demand| demand.kind == DemandKind::Optional)
+            {
+                let kind = demand.kind;
+                demands.push(Demand::root(constraint.clone(), kind));
+            }
+        }
+        demands
+    }
+
+    /// As in pip, a package that is already installed needs no hash.
+    fn check_hashed(&self, demands: &[Demand]) -> Result<(), Error> {
+        let Some(options) = self.options().filter(|options| options.requires_hashes) else {
             return Ok(());
         };
+        let requirements = demands.iter().map(|demand| &demand.requirement);
+        let pinned: BTreeSet<_> = requirements
+            .filter(|requirement| requirement.is_pinned())
+            .map(|requirement| &requirement.name)
+            .collect();
+        let unhashed = demands.iter().find(|demand| {
+            let name = &demand.requirement.name;
+            let is_hashed = options.hashes.contains_key(name) && pinned.contains(name);
+            !is_hashed && self.installed(name).is_none()
+        });
+        unhashed.map_or(Ok(()), |demand| {
+            Err(Error::HashMissing {
+                wanted: self.describe(std::slice::from_ref(demand)),
+            })
+        })
+    }
+
+    /// Returns the error for a wheel that `--hash` rules out.
+    fn hash_mismatch(&self, name: &str, candidate: &Candidate) -> Option<Error> {
+        let hashes = self.options()?.hashes.get(name)?;
+        let is_ruled_out = !hashes.contains(&candidate.sha256) && self.installed(name).is_none();
+        is_ruled_out.then(|| Error::HashMismatch {
+            file: candidate.file_name.clone(),
+            sha256: candidate.sha256.clone(),
+        })
+    }
+
+    fn is_allowed(&self, name: &str) -> bool {
+        self.session.as_ref().is_none_or(|session| {
+            self.sources.config.packages.allows(name) || session.implied.contains(name)
+        })
+    }
+
+    fn check_allowed(&self, demands: &[Demand]) -> Result<(), Error> {
         for demand in demands
             .iter()
             .filter(|demand| demand.kind == DemandKind::Requested)
         {
             let name = &demand.requirement.name;
             // The worker reports what is installed, so that must not justify a download.
-            let is_allowed = !self.needs_wheel(demand)
-                || self.sources.config.packages.allows(name)
-                || session.implied.contains(name);
-            if !is_allowed {
+            if self.needs_wheel(demand) && !self.is_allowed(name) {
                 return Err(Error::Denied { name: name.clone() });
             }
         }
@@ -272,6 +379,11 @@ impl Resolver<'_> {
             let Some(candidate) = decision.candidates.pop_front() else {
                 return Ok(None);
             };
+            if let Some(error) = self.hash_mismatch(&decision.name, &candidate) {
+                decision.first_error = Some(error);
+                decision.may_omit = false;
+                continue;
+            }
             match self.file(&candidate, search).await {
                 Err(error) if error.is_absence() => decision.first_error.get_or_insert(error),
                 file => {
@@ -286,27 +398,47 @@ impl Resolver<'_> {
         }
     }
 
+    /// Returns the index's wheels that meet the demands, the best first, and the URL that their addresses start from.
+    async fn links(
+        &self,
+        name: &str,
+        demands: &[Demand],
+    ) -> Result<Option<(Vec<WheelLink>, Url)>, Error> {
+        let Some(page) = self.sources.page(self.owner, name, &self.lock.info).await? else {
+            return Ok(None);
+        };
+        let requirements = || demands.iter().map(|demand| &demand.requirement);
+        let is_pinned = requirements().any(PythonRequirement::is_pinned);
+        let mut links = page.links.clone();
+        links.retain(|link| {
+            (is_pinned || !link.is_yanked) && requirements().all(|it| it.accepts(&link.version))
+        });
+        if self
+            .options()
+            .is_some_and(|options| options.allows_prereleases)
+        {
+            links.sort_by_cached_key(|link| Reverse(link.version.parse::<Version>().ok()));
+        }
+        Ok(Some((links, page.url.clone())))
+    }
+
     async fn index_candidates(
         &self,
         Decision { name, demands, .. }: &Decision,
     ) -> Result<VecDeque<Candidate>, Error> {
-        let Some(page) = self.sources.page(self.owner, name, &self.lock.info).await? else {
+        let Some((mut links, url)) = self.links(name, demands).await? else {
             return Ok(VecDeque::new());
         };
-        let is_pinned = demands.iter().any(|demand| demand.requirement.is_pinned());
-        let mut links: Vec<_> = page.links.iter().collect();
-        links.retain(|link| {
-            (is_pinned || !link.is_yanked) && self.accepts(name, demands, &link.version)
-        });
+        links.retain(|link| self.accepts(name, demands, &link.version));
         if let Some(locked) = self.lock.packages.get(name) {
             links.sort_by_key(|link| link.version != locked.version);
         }
         let candidates = links.into_iter().filter_map(|link| {
             Some(Candidate {
-                version: link.version.clone(),
-                file_name: link.file_name.clone(),
-                sha256: link.sha256.clone(),
-                url: Some(page.url.join(&link.address).ok()?),
+                url: Some(url.join(&link.address).ok()?),
+                version: link.version,
+                file_name: link.file_name,
+                sha256: link.sha256,
             })
         });
         Ok(candidates.take(VERSIONS_MAX).collect())

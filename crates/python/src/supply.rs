@@ -13,7 +13,7 @@ use super::demands::{Demand, DemandKind};
 use super::distribution::{Archive, Distribution, UnstoredPacks, Wheel};
 use super::error::Error;
 use super::lock_file::{LOCK_FILE, LockFile};
-use super::resolver::{Resolver, SessionConstraints};
+use super::resolver::{InstallOptions, Resolver, SessionConstraints};
 use super::sources::Sources;
 use super::{glue_files, runtime};
 
@@ -28,13 +28,18 @@ pub struct Supply {
     lock: OnceCell<LockFile>,
 }
 
-/// What code wants to install.
-#[derive(Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Wanted {
-    Requirements(Vec<String>),
-    /// The package that has this top-level module.
-    Module(String),
+/// What code wants to install. Engines before 0.8.0 set only `requirements` or `module`.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct Wanted {
+    requirements: Vec<String>,
+    /// Asks for the package that has this top-level module instead.
+    module: Option<String>,
+    /// Limits on the versions of packages, if they are needed.
+    constraints: Vec<String>,
+    /// The versions of Python that the code is for.
+    python: String,
+    options: InstallOptions,
 }
 
 impl Supply {
@@ -147,6 +152,8 @@ impl Supply {
                 .chain(sources.config.packages.on_demand_entries())
                 .collect(),
         );
+        wanted.check_python(lock)?;
+        let constraints = parse_all(&wanted.constraints)?;
         let resolver = Resolver {
             sources,
             owner: &workspace.owner,
@@ -156,11 +163,17 @@ impl Supply {
                 installed,
                 listed: wheels,
                 implied: &implied,
+                constraints: &constraints,
+                options: &wanted.options,
             }),
         };
-        let roots = requested(wanted.requirements(lock)?);
+        let mut roots = requested(wanted.requirements(lock)?);
+        if wanted.options.upgrades {
+            let newest = resolver.newest_versions(&roots).await?;
+            roots.extend(newest);
+        }
         let choices = resolver.resolve(&roots).await?;
-        if let Wanted::Module(module) = wanted
+        if let Some(module) = &wanted.module
             && !choices
                 .iter()
                 .any(|choice| choice.file.metadata.imports.contains(module))
@@ -187,24 +200,37 @@ impl Supply {
 
 impl Wanted {
     fn requirements(&self, lock: &LockFile) -> Result<Vec<PythonRequirement>, Error> {
-        let invalid = |text: &String| Error::Requirement {
-            origin: "the request".to_owned(),
-            text: text.clone(),
+        let Some(module) = &self.module else {
+            return parse_all(&self.requirements);
         };
-        match self {
-            Self::Requirements(lines) => lines
-                .iter()
-                .map(|line| PythonRequirement::parse(line).ok_or_else(|| invalid(line)))
-                .collect(),
-            Self::Module(module) => {
-                let name = python_package_name(lock.provider_of(module).unwrap_or(module));
-                let name = name.ok_or_else(|| Error::Denied {
-                    name: module.clone(),
-                })?;
-                Ok(vec![PythonRequirement::any_version(&name)])
-            }
-        }
+        let name = python_package_name(lock.provider_of(module).unwrap_or(module));
+        let name = name.ok_or_else(|| Error::Denied {
+            name: module.clone(),
+        })?;
+        Ok(vec![PythonRequirement::any_version(&name)])
     }
+
+    fn check_python(&self, lock: &LockFile) -> Result<(), Error> {
+        let wanted = parse_all(&[format!("python {}", self.python)])?.remove(0);
+        if wanted.accepts(&lock.info.python) {
+            return Ok(());
+        }
+        Err(Error::Conflict {
+            wanted: wanted.to_string(),
+            version: lock.info.python.clone(),
+            reason: "this session runs",
+        })
+    }
+}
+
+fn parse_all(lines: &[String]) -> Result<Vec<PythonRequirement>, Error> {
+    let parse = |line: &String| {
+        PythonRequirement::parse(line).ok_or_else(|| Error::Requirement {
+            origin: "the request".to_owned(),
+            text: line.clone(),
+        })
+    };
+    lines.iter().map(parse).collect()
 }
 
 fn requested(requirements: Vec<PythonRequirement>) -> Vec<Demand> {

@@ -330,7 +330,7 @@ impl Inner {
     }
 
     /// Leaves an idle process of `heap` among the warm ones, and returns what the heap adds to the base image.
-    async fn keep_warm(&self, heap: HeapId) -> Result<u64, Error> {
+    pub(super) async fn keep_warm(&self, heap: HeapId) -> Result<u64, Error> {
         let mut process = match self.warm.take_branch(&heap) {
             Some(process) => process,
             None => self.open(None, Some(heap)).await?,

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::error::Error;
 use super::requirement::{Id, Requirement, Versions};
+use super::yaml::fields;
 
 /// The approximate memory of a version or a tag, apart from its text.
 const ENTRY_BYTES: usize = 128;
@@ -122,6 +123,7 @@ impl Catalog {
                 let id = Id {
                     name: wanted.name.clone(),
                     version: version.clone(),
+                    copy: 0,
                 };
                 Some((id, serde_json::from_str::<Release>(json).ok()?))
             });
@@ -160,6 +162,20 @@ impl Release {
             }
         }
         needs
+    }
+
+    /// Adds the entries of a project's `packageExtensions` that the release does not have itself.
+    pub fn extend(&mut self, extension: &Value) {
+        for (key, table) in [
+            ("dependencies", &mut self.dependencies),
+            ("optionalDependencies", &mut self.optional_dependencies),
+            ("peerDependencies", &mut self.peer_dependencies),
+            ("peerDependenciesMeta", &mut self.peer_dependencies_meta),
+        ] {
+            let entries = fields(&extension[key]).chain(fields(table));
+            let merged = entries.map(|(name, entry)| (name.clone(), entry.clone()));
+            *table = Value::Object(merged.collect());
+        }
     }
 
     /// Returns whether the release is restricted to certain operating systems or CPUs, as native packages are.

@@ -11,6 +11,7 @@ use url::Url;
 use super::client::Request;
 use super::error::Error;
 use super::files::PackageFiles;
+use super::lockfile::LockedHash;
 use super::registry::Registry;
 use super::requirement::Requirement;
 use crate::workspace::PackSpool;
@@ -40,9 +41,13 @@ impl Downloader {
             .0
             .choose(&owner, &Requirement::parse(name, version)?)
             .await?;
+        let locked = LockedHash {
+            file: "its published hash",
+            integrity,
+        };
         Ok(self
             .0
-            .files(&owner, &id, &release.dist, Some(integrity), spool)
+            .files(&owner, &id, &release.dist, Some(locked), spool)
             .await?
             .files)
     }

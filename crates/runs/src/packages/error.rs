@@ -93,15 +93,50 @@ pub enum Error {
     )]
     Integrity { package: String, expected: String },
     #[error(
-        "the registry's copy of {package} does not match package-lock.json ({expected}): check which is correct \
+        "the registry's copy of {package} does not match {file} ({expected}): check which is correct \
          before you regenerate the file"
     )]
-    Locked { package: String, expected: String },
+    Locked {
+        package: String,
+        file: &'static str,
+        expected: String,
+    },
     #[error(
-        "package-lock.json has no valid SHA-512, SHA-384, SHA-256 or SHA-1 hash for {package} ({integrity}): regenerate \
+        "{file} has no valid SHA-512, SHA-384, SHA-256 or SHA-1 hash for {package} ({integrity}): regenerate \
          the file"
     )]
-    InvalidLockHash { package: String, integrity: String },
+    InvalidLockHash {
+        package: String,
+        file: &'static str,
+        integrity: String,
+    },
+    #[error(
+        "the project's {file} cannot be read, because {cause:.300}: correct or regenerate the file"
+    )]
+    ProjectFile { file: &'static str, cause: String },
+    #[error(
+        "the format of the project's {file} is not supported: replace it with the text lock file of a current npm, Yarn, \
+         pnpm or Bun, or {INSTALL_IN_A_COMMAND}"
+    )]
+    LockFormat { file: String },
+    #[error(
+        "the project overrides {name} with {range:?}, which is not a version, range, tag or alias of a registry: remove \
+         the override, or {INSTALL_IN_A_COMMAND}"
+    )]
+    Override { name: String, range: String },
+    #[error(
+        "an import cannot apply the project's `{key}` in {file} to {name}: remove that, or {INSTALL_IN_A_COMMAND}"
+    )]
+    Setting {
+        file: &'static str,
+        key: &'static str,
+        name: String,
+    },
+    #[error(
+        "the project's {file} names another registry for {name} than this server uses: add that registry to --npmrc, \
+         remove the line, or add a lock file with the package's hash"
+    )]
+    OtherRegistry { file: &'static str, name: String },
     #[error("the archive of {package} is refused: {source}")]
     Archive {
         package: String,
@@ -158,6 +193,11 @@ impl Error {
             | Self::LargeDownload { .. }
             | Self::Large { .. }
             | Self::Many { .. } => "packages_limit",
+            Self::ProjectFile { .. }
+            | Self::LockFormat { .. }
+            | Self::Override { .. }
+            | Self::Setting { .. }
+            | Self::OtherRegistry { .. } => "project_unsupported",
             Self::Dependency { source, .. } => source.code(),
         }
     }
@@ -184,6 +224,7 @@ impl Error {
 }
 
 const NOT_FOUND: &str = "package_not_found";
+const INSTALL_IN_A_COMMAND: &str = "run the project's package manager in a shell command";
 
 fn remedy(status: StatusCode) -> &'static str {
     match status {

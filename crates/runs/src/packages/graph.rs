@@ -1,20 +1,28 @@
 //! Dependency resolution: determines which versions an import needs beyond those that the session already has.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
 
 use common::caller::Owner;
 use futures::{FutureExt as _, StreamExt as _, stream};
+use nodejs_semver::Version;
+use serde::Deserialize;
 
 use super::catalog::{DependencyKind, Release};
 use super::error::Error;
-use super::lockfile::{Lockfile, PinnedRequirement};
-use super::registry::{RUN_DOWNLOADS_MAX, Registry};
+use super::integrity::Integrity;
+use super::lockfile::PinnedRequirement;
+use super::overrides::Scope;
+use super::project::Project;
+use super::registry::{RUN_DOWNLOADS_MAX, Registry, second_hash};
 use super::requirement::{Id, Requirement, Versions};
 
 /// Maximum number of packages that one run may install.
 pub const PACKAGES_MAX: usize = 1000;
 /// Maximum number of dependency edges examined per import, including those that add no package.
 const EDGES_MAX: usize = 20 * PACKAGES_MAX;
+/// Maximum number of steps per import in which reused packages are compared with the project.
+const COMPARISONS_MAX: usize = 20 * EDGES_MAX;
 
 /// The packages that a session has, as reported by its worker. A false report can only make the worker receive fewer
 /// packages, never different ones.
@@ -24,8 +32,31 @@ pub struct SessionPackageSet {
     pub shared: BTreeSet<Id>,
     /// The version ranges in the workspace's package.json.
     pub declared: BTreeMap<String, String>,
-    /// The workspace's package-lock.json.
-    pub lockfile: Lockfile,
+    pub project: Arc<Project>,
+    /// How each installed package was resolved, by id. Without it, any copy of a version will do.
+    pub resolutions: Option<BTreeMap<String, Resolution>>,
+}
+
+/// The fields of an installed package's entry that tell whether it suits a project.
+#[derive(Deserialize)]
+pub struct Resolution {
+    integrity: String,
+    dependencies: BTreeMap<String, String>,
+    peers: BTreeSet<String>,
+    /// A package that was carried from an older engine has none.
+    #[serde(default)]
+    ranges: BTreeMap<String, String>,
+}
+
+/// What code imports.
+pub struct Import<'a> {
+    /// The name and range before any override.
+    pub declared: (&'a str, &'a str),
+    pub pinned: PinnedRequirement,
+    /// The importer's scope.
+    pub scope: Scope,
+    /// What the same import got before the project changed.
+    pub earlier: Option<Id>,
 }
 
 /// A package that is to be installed.
@@ -37,10 +68,25 @@ pub struct Member {
     pub native: Vec<String>,
     /// The first package that depended on this one.
     user: Option<Id>,
-    /// The package's path in the lock file.
-    lock_path: Option<String>,
+    place: Place,
 }
 
+/// Everything that decides what a package's dependencies are.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct Place {
+    /// The package's path in the lock file.
+    lock_path: Option<String>,
+    scope: Scope,
+}
+
+/// A dependency on a package that was chosen for another place.
+struct Reuse {
+    edge: Edge,
+    to: Id,
+    place: Place,
+}
+
+#[derive(Clone)]
 struct Edge {
     from: Id,
     name: String,
@@ -56,21 +102,19 @@ struct Graph<'a> {
     /// Members with an unavailable dependency. They fail the import unless they are optional.
     broken: BTreeMap<Id, Error>,
     open: Vec<Edge>,
+    reuses: Vec<Reuse>,
+    /// The packages that are known to suit a place.
+    suitable: HashSet<(Id, Place)>,
+    comparisons: usize,
 }
 
 /// Resolves an import. Returns the chosen version and all packages that have to be installed for it.
 pub async fn resolve(
     registry: &Registry,
     owner: &Owner,
-    PinnedRequirement { wanted, path }: PinnedRequirement,
+    import: Import<'_>,
     present: &SessionPackageSet,
 ) -> Result<(Id, BTreeMap<Id, Member>), Error> {
-    // A bare name must not resolve to an old version that is only installed as another package's dependency.
-    let has_range = !matches!(wanted.versions, Versions::Any);
-    let installed = wanted.best_of(&present.installed).filter(|_| has_range);
-    if let Some(id) = wanted.best_of(&present.shared).or(installed) {
-        return Ok((id.clone(), BTreeMap::new()));
-    }
     let mut graph = Graph {
         registry,
         owner,
@@ -78,26 +122,90 @@ pub async fn resolve(
         members: BTreeMap::new(),
         broken: BTreeMap::new(),
         open: Vec::new(),
+        reuses: Vec::new(),
+        suitable: HashSet::new(),
+        comparisons: 0,
     };
-    let (root, release) = registry.choose(owner, &wanted).await?;
-    graph.add(&root, release, None, path);
+    let root = graph.add_root(import).await?;
     let mut edges = 0;
-    while !graph.open.is_empty() {
+    loop {
         edges += graph.open.len();
-        if edges > EDGES_MAX {
+        if edges > EDGES_MAX || graph.members.len() > PACKAGES_MAX {
             return Err(Error::Many { max: PACKAGES_MAX });
         }
-        graph.resolve_open_edges().await?;
+        if !graph.open.is_empty() {
+            graph.resolve_open_edges().await?;
+        } else if !graph.replace_unsuitable().await? {
+            break;
+        }
     }
     let members = prune(&root, graph.members, graph.broken)?;
     Ok((root, members))
 }
 
+/// Asks the registry for a version, unless the project wants something that the node cannot do.
+async fn choose(
+    registry: &Registry,
+    owner: &Owner,
+    project: &Project,
+    wanted: &Requirement,
+) -> Result<(Id, Release), Error> {
+    project.check_source(wanted, &registry.config)?;
+    let (id, mut release) = registry.choose(owner, wanted).await?;
+    project.check_unpatched(&id)?;
+    project.extend(&id, &mut release);
+    Ok((id, release))
+}
+
 impl Graph<'_> {
-    fn add(&mut self, id: &Id, release: Release, user: Option<Id>, lock_path: Option<String>) {
-        if self.present.installed.contains(id) || self.members.contains_key(id) {
-            return;
+    async fn add_root(&mut self, import: Import<'_>) -> Result<Id, Error> {
+        let present = self.present;
+        let PinnedRequirement { wanted, path } = import.pinned;
+        // A bare name must not resolve to an old version that is only installed as another package's dependency.
+        let has_range = !matches!(wanted.versions, Versions::Any);
+        let installed = wanted.best_of(&present.installed).filter(|_| has_range);
+        let earlier = import.earlier.filter(|id| wanted.admits(id));
+        let existing = earlier.or_else(|| wanted.best_of(&present.shared).or(installed).cloned());
+        let (id, release) = match existing {
+            Some(id) => (id, None),
+            None => {
+                let chosen = choose(self.registry, self.owner, &present.project, &wanted);
+                let (id, release) = chosen.await?;
+                (id, Some(release))
+            }
+        };
+        let place = self.place_of(&import.scope, import.declared, &id, path);
+        match release.filter(|_| !self.has(&id)) {
+            Some(release) => {
+                self.add(&id, release, None, place);
+                Ok(id)
+            }
+            None => self.suitable_copy(&id, None, &place).await,
         }
+    }
+
+    fn has(&self, id: &Id) -> bool {
+        self.present.installed.contains(id) || self.members.contains_key(id)
+    }
+
+    /// Returns the place of `id`, as a dependency that a package in `scope` declares.
+    fn place_of(
+        &self,
+        scope: &Scope,
+        (name, range): (&str, &str),
+        id: &Id,
+        lock_path: Option<String>,
+    ) -> Place {
+        let project = &self.present.project;
+        Place {
+            lock_path: lock_path.or_else(|| project.lockfile.path_of(id)),
+            scope: project
+                .overrides
+                .enter(scope, name, range, Some(&id.version)),
+        }
+    }
+
+    fn add(&mut self, id: &Id, release: Release, user: Option<Id>, place: Place) {
         self.open.extend(
             release
                 .needs()
@@ -114,7 +222,7 @@ impl Graph<'_> {
             dependencies: BTreeMap::new(),
             native: Vec::new(),
             user,
-            lock_path: lock_path.or_else(|| self.present.lockfile.path_of(id)),
+            place,
         };
         self.members.insert(id.clone(), member);
     }
@@ -126,24 +234,30 @@ impl Graph<'_> {
         edges.sort_by_key(|edge| edge.need);
         let registry = self.registry;
         let owner = self.owner;
+        let present = self.present;
         let mut requested = Vec::new();
         for edge in edges {
             match self.requirement(&edge) {
                 Err(error) => self.record_unavailable(edge, error)?,
-                Ok(pinned) => match self.find_existing(&edge, &pinned.wanted) {
-                    Some(id) => self.link(edge, id),
+                Ok(None) => {}
+                Ok(Some(pinned)) => match self.find_existing(&edge, &pinned.wanted) {
+                    Some(id) => self.reuse(edge, id, pinned),
                     None => requested.push(
-                        async move { (edge, registry.choose(owner, &pinned.wanted).await, pinned) }
-                            .boxed(),
+                        async move {
+                            let chosen =
+                                choose(registry, owner, &present.project, &pinned.wanted).await;
+                            (edge, chosen, pinned)
+                        }
+                        .boxed(),
                     ),
                 },
             }
             tokio::task::consume_budget().await;
         }
         let mut answers = stream::iter(requested).buffered(RUN_DOWNLOADS_MAX).boxed();
-        while let Some((edge, chosen, PinnedRequirement { wanted, path })) = answers.next().await {
-            match (self.find_existing(&edge, &wanted), chosen) {
-                (Some(id), _) => self.link(edge, id),
+        while let Some((edge, chosen, pinned)) = answers.next().await {
+            match (self.find_existing(&edge, &pinned.wanted), chosen) {
+                (Some(id), _) => self.reuse(edge, id, pinned),
                 (None, Err(error)) => self.record_unavailable(edge, error)?,
                 (None, Ok((_, release)))
                     if edge.need == DependencyKind::Optional && release.is_native() =>
@@ -152,8 +266,10 @@ impl Graph<'_> {
                         .entry(edge.from)
                         .and_modify(|it| it.native.push(edge.name));
                 }
+                (None, Ok((id, _))) if self.has(&id) => self.reuse(edge, id, pinned),
                 (None, Ok((id, release))) => {
-                    self.add(&id, release, Some(edge.from.clone()), path);
+                    let place = self.place_at(&edge, &id, pinned.path);
+                    self.add(&id, release, Some(edge.from.clone()), place);
                     self.link(edge, id);
                 }
             }
@@ -164,21 +280,180 @@ impl Graph<'_> {
         Ok(())
     }
 
-    /// Returns an edge's requirement. A peer's range is narrowed to the one in package.json if the two overlap.
-    fn requirement(&self, edge: &Edge) -> Result<PinnedRequirement, Error> {
-        let mut wanted = Requirement::parse(&edge.name, &edge.range)?;
-        if edge.need == DependencyKind::Peer
-            && let Some(declared) = self.present.declared.get(&edge.name)
-            && let Ok(Requirement {
-                name,
-                versions: Versions::Range(declared),
-                ..
-            }) = Requirement::parse(&edge.name, declared)
-            && name == wanted.name
+    fn place_at(&self, edge: &Edge, id: &Id, lock_path: Option<String>) -> Place {
+        let scope = &self.members[&edge.from].place.scope;
+        self.place_of(scope, (&edge.name, &edge.range), id, lock_path)
+    }
+
+    fn reuse(&mut self, edge: Edge, to: Id, pinned: PinnedRequirement) {
+        let is_single_copy =
+            edge.need == DependencyKind::Peer && self.in_use(&edge, &pinned.wanted).is_some();
+        if self.present.resolutions.is_some() && !is_single_copy {
+            let place = self.place_at(&edge, &to, pinned.path);
+            self.reuses.push(Reuse {
+                edge: edge.clone(),
+                to: to.clone(),
+                place,
+            });
+        }
+        self.link(edge, to);
+    }
+
+    /// Gives each dependent another copy of a reused package if the project prescribes other dependencies for it there.
+    /// Returns whether anything changed, which may make further packages unsuitable.
+    async fn replace_unsuitable(&mut self) -> Result<bool, Error> {
+        self.suitable.clear();
+        let mut reuses = std::mem::take(&mut self.reuses);
+        let mut has_changed = false;
+        for Reuse { edge, to, place } in &mut reuses {
+            let user = Some(edge.from.clone());
+            let copy = self.suitable_copy(to, user, place).await?;
+            if copy != *to {
+                self.link(edge.clone(), copy.clone());
+                *to = copy;
+                has_changed = true;
+            }
+        }
+        self.reuses = reuses;
+        Ok(has_changed)
+    }
+
+    /// Returns `id` or another copy of its version that suits `place`, and adds one if there is none.
+    async fn suitable_copy(
+        &mut self,
+        id: &Id,
+        user: Option<Id>,
+        place: &Place,
+    ) -> Result<Id, Error> {
+        let present = self.present;
+        if present.resolutions.is_none() || self.suits(id, place).await? {
+            return Ok(id.clone());
+        }
+        for number in 0..u16::MAX {
+            let copy = id.with_copy(number);
+            if !self.has(&copy) {
+                let wanted = Requirement::exactly(id)?;
+                let chosen = choose(self.registry, self.owner, &present.project, &wanted);
+                let (_, release) = chosen.await?;
+                self.add(&copy, release, user, place.clone());
+                return Ok(copy);
+            }
+            if copy != *id && self.suits(&copy, place).await? {
+                return Ok(copy);
+            }
+        }
+        Err(Error::Many { max: PACKAGES_MAX })
+    }
+
+    /// Whether a package and all below it have the dependencies that the project prescribes for `place`.
+    async fn suits(&mut self, id: &Id, place: &Place) -> Result<bool, Error> {
+        let present = self.present;
+        let lockfile = &present.project.lockfile;
+        let mut open = vec![(id.clone(), place.clone())];
+        let mut seen = HashSet::new();
+        while let Some(next) = open.pop() {
+            self.comparisons += 1;
+            if self.comparisons > COMPARISONS_MAX {
+                return Err(Error::Many { max: PACKAGES_MAX });
+            }
+            let (id, place) = &next;
+            let is_own_place = self.members.get(id).map(|member| &member.place) == Some(place);
+            if is_own_place || self.suitable.contains(&next) || !seen.insert(next.clone()) {
+                continue;
+            }
+            for (edge, to) in self.resolved_edges(id)? {
+                tokio::task::consume_budget().await;
+                let is_peer = edge.need == DependencyKind::Peer;
+                let declared = (edge.name.as_str(), edge.range.as_str());
+                let wanted = present.project.requirement(&place.scope, declared, is_peer);
+                // Without its override, a dependency may have a form that only a new resolution can report.
+                let Ok(Some(wanted)) = wanted else {
+                    return Ok(false);
+                };
+                if is_peer {
+                    let is_newer = |other: &Id| other.is_same_version(&to) && other.copy > to.copy;
+                    if !wanted.admits(&to) || present.shared.iter().any(is_newer) {
+                        return Ok(false);
+                    }
+                    continue;
+                }
+                let nearest = lockfile.nearest(place.lock_path.as_deref(), &edge.name, &wanted);
+                let pinned = nearest.unwrap_or_else(|| lockfile.highest(wanted));
+                if !pinned.wanted.admits(&to) {
+                    return Ok(false);
+                }
+                let below = self.place_of(&place.scope, declared, &to, pinned.path);
+                open.push((to, below));
+            }
+        }
+        self.suitable.extend(seen);
+        Ok(true)
+    }
+
+    /// Returns the dependencies that a package has. Fails if it is installed, but the project refuses its files.
+    fn resolved_edges(&self, id: &Id) -> Result<Vec<(Edge, Id)>, Error> {
+        let edge = |name: &str, range: &str, need| Edge {
+            from: id.clone(),
+            name: name.to_owned(),
+            range: range.to_owned(),
+            need,
+        };
+        if let Some(member) = self.members.get(id) {
+            let needs = member.release.needs().into_iter();
+            let resolved = needs.filter_map(|(name, (range, need))| {
+                let (to, _) = member.dependencies.get(name)?;
+                Some((edge(name, range, need), to.clone()))
+            });
+            return Ok(resolved.collect());
+        }
+        let project = &self.present.project;
+        project.check_unpatched(id)?;
+        let resolutions = self.present.resolutions.as_ref();
+        let Some(installed) = resolutions.and_then(|all| all.get(&id.to_string())) else {
+            return Ok(Vec::new());
+        };
+        if let Some(locked) = project.lockfile.integrity(id)
+            && let Some(reported) = Integrity::parse(&installed.integrity)
         {
+            second_hash(id, locked, &reported)?;
+        }
+        let resolved = installed.ranges.iter().filter_map(|(name, range)| {
+            let need = match installed.peers.contains(name) {
+                true => DependencyKind::Peer,
+                false => DependencyKind::Plain,
+            };
+            let to = Id::parse(installed.dependencies.get(name)?)?;
+            Some((edge(name, range, need), to))
+        });
+        Ok(resolved.collect())
+    }
+
+    /// Returns an edge's requirement, or `None` if an override removes it. A peer's range is narrowed to the one in
+    /// package.json if the two overlap.
+    fn requirement(&self, edge: &Edge) -> Result<Option<PinnedRequirement>, Error> {
+        let project = &self.present.project;
+        let place = &self.members[&edge.from].place;
+        let is_peer = edge.need == DependencyKind::Peer;
+        let own = (edge.name.as_str(), edge.range.as_str());
+        let Some(mut wanted) = project.requirement(&place.scope, own, is_peer)? else {
+            return Ok(None);
+        };
+        // Code writes the overrides, so an alias there must not get around the operator's list.
+        let unchanged = Requirement::parse(&edge.name, &edge.range);
+        if wanted.name != unchanged.map_or_else(|_| edge.name.clone(), |own| own.name) {
+            self.registry.check_allowed(&wanted.name)?;
+        }
+        let declared = self.present.declared.get(&edge.name).filter(|_| is_peer);
+        let declared = declared
+            .and_then(|range| {
+                let own = (edge.name.as_str(), range.as_str());
+                project.requirement(&Scope::default(), own, false).ok()?
+            })
+            .filter(|declared| declared.name == wanted.name);
+        if let Some(Versions::Range(declared)) = declared.as_ref().map(|it| &it.versions) {
             let both = match &wanted.versions {
-                Versions::Any => Some(declared),
-                Versions::Range(own) => own.intersect(&declared).map(Box::new),
+                Versions::Any => Some(declared.clone()),
+                Versions::Range(own) => own.intersect(declared).map(Box::new),
                 Versions::Tag => None,
             };
             if let Some(both) = both {
@@ -187,23 +462,25 @@ impl Graph<'_> {
             }
         }
         // A peer dependency must have a single copy, whatever the lock file says.
-        let is_peer = edge.need == DependencyKind::Peer;
         if is_peer && self.in_use(edge, &wanted).is_some() {
-            return Ok(PinnedRequirement { wanted, path: None });
+            return Ok(Some(PinnedRequirement { wanted, path: None }));
         }
-        let lockfile = &self.present.lockfile;
-        let directory = self
-            .members
-            .get(&edge.from)
-            .and_then(|it| it.lock_path.as_deref());
-        let nearest = directory.and_then(|it| lockfile.nearest(it, &edge.name, &wanted));
-        Ok(match nearest {
+        let lockfile = &project.lockfile;
+        // Yarn locks no peers, because they are the packages that the project itself declares.
+        let of_project = declared
+            .and_then(|declared| lockfile.nearest(None, &edge.name, &declared))
+            .filter(|pinned| {
+                Version::parse(&pinned.wanted.text).is_ok_and(|version| wanted.accepts(&version))
+            });
+        let nearest = of_project
+            .or_else(|| lockfile.nearest(place.lock_path.as_deref(), &edge.name, &wanted));
+        Ok(Some(match nearest {
             Some(pinned) => pinned,
             None if is_peer && self.find_existing(edge, &wanted).is_some() => {
                 PinnedRequirement { wanted, path: None }
             }
             None => lockfile.highest(wanted),
-        })
+        }))
     }
 
     /// Returns a matching version that is already installed or selected.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use base::erased::spawn_blocking;
 use common::caller::Owner;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use serde::Deserialize;
@@ -10,8 +11,9 @@ use serde_json::{Value, json};
 
 use super::catalog::DependencyKind;
 use super::error::Error;
-use super::graph::{self, Member, PACKAGES_MAX, SessionPackageSet};
+use super::graph::{self, Import, Member, PACKAGES_MAX, Resolution, SessionPackageSet};
 use super::lockfile::Lockfile;
+use super::project::{Project, ProjectFiles};
 use super::registry::{RUN_DOWNLOADS_MAX, Registry, VerifiedPackage};
 use super::requirement::{Id, Requirement, Versions};
 use super::{PackageFiles, Packages};
@@ -19,8 +21,6 @@ use crate::workspace::{PackSpool, Workspace};
 
 /// Maximum number of entries read from each list in a request.
 const PRESENT_MAX: usize = 10 * PACKAGES_MAX;
-/// Maximum number of allowed package names listed in an error message.
-const LISTED_NAMES_MAX: usize = 20;
 
 /// A worker's install request. The lists correspond to the fields of `graph::SessionPackageSet`.
 #[derive(Deserialize)]
@@ -38,7 +38,28 @@ pub struct InstallRequest {
     /// The absolute path of the importing file.
     #[serde(default)]
     importer: String,
+    /// The remaining fields are new in 0.8.0. This is the name in the importer's package.json.
+    importer_name: Option<String>,
+    /// The directory of `project`, which the paths of its lock file start from.
+    project_directory: Option<String>,
+    #[serde(default)]
+    project: ProjectFiles,
+    resolutions: Option<BTreeMap<String, Resolution>>,
+    /// Whether the range is from an `npm:` specifier, which no override changes.
+    #[serde(default)]
+    is_explicit: bool,
+    /// The id that the same import got before the project changed.
+    earlier: Option<String>,
+    /// The version of the workspace's member that has this name. If the range admits it, the reply has no id.
+    member_version: Option<String>,
 }
+
+/// The parts of a request that a [`Project`] is parsed from: its files, and the hashes and paths of npm's lock file.
+type ProjectSource = (
+    ProjectFiles,
+    BTreeMap<String, String>,
+    BTreeMap<String, String>,
+);
 
 /// Tracks the packages that one run has installed.
 pub struct Installs {
@@ -53,6 +74,8 @@ struct InstallUsage {
     /// While the run holds these, other runs share them, even if the cache has no room.
     packages: Vec<Arc<PackageFiles>>,
     bytes: u64,
+    /// The project of the last request, which is usually that of the next.
+    project: Option<(ProjectSource, Arc<Project>)>,
 }
 
 impl Installs {
@@ -105,21 +128,22 @@ impl Installs {
         workspace: &Workspace,
         request: InstallRequest,
     ) -> Result<Value, Error> {
-        let config = &registry.config;
-        let wanted = Requirement::parse(&request.name, &request.range)?;
-        if !config.allows(&wanted.name) {
-            let allowed = match config.allowed.len() {
-                ..=LISTED_NAMES_MAX => config.allowed.join(", "),
-                _ => format!(
-                    "{} and others",
-                    config.allowed[..LISTED_NAMES_MAX].join(", ")
-                ),
-            };
-            return Err(Error::NotAllowed {
-                name: wanted.name,
-                allowed,
-            });
+        let source = (request.project, request.locked, request.lock_paths);
+        let project = self.project(source).await?;
+        let scope = project.scope_of(request.importer_name.as_deref());
+        let declared = (request.name.as_str(), request.range.as_str());
+        let overridden = match request.is_explicit {
+            true => None,
+            false => project.requirement(&scope, declared, false)?,
+        };
+        let wanted = overridden.map_or_else(|| Requirement::parse(declared.0, declared.1), Ok)?;
+        let member = request
+            .member_version
+            .and_then(|version| Id::parse(&format!("{}@{version}", request.name)));
+        if member.is_some_and(|member| wanted.admits(&member)) {
+            return Ok(json!({"packages": []}));
         }
+        registry.check_allowed(&wanted.name)?;
         let ids = |texts: &[String]| {
             texts
                 .iter()
@@ -128,27 +152,32 @@ impl Installs {
                 .collect()
         };
         let present = SessionPackageSet {
-            lockfile: Lockfile::new(request.locked, request.lock_paths),
+            project,
+            resolutions: request.resolutions,
             installed: ids(&request.installed),
             shared: ids(&request.shared),
             declared: request.declared,
         };
-        let lockfile = &present.lockfile;
+        let lockfile = &present.project.lockfile;
         // The lock file pins a tag that package.json declares, but not a tag in an `npm:` specifier.
         let is_lockable = !matches!(wanted.versions, Versions::Tag)
             || present.declared.get(&request.name) == Some(&request.range);
-        let importer = request
-            .importer
-            .strip_prefix("/workspace/")
-            .unwrap_or_default();
+        let root = request.project_directory.as_deref().unwrap_or("/workspace");
+        let importer = request.importer.strip_prefix(&format!("{root}/"));
+        let importer = importer.unwrap_or_default();
         let directory = importer
             .rsplit_once('/')
             .map_or("", |(directory, _)| directory);
         let pinned = lockfile
-            .nearest(directory, &request.name, &wanted)
+            .nearest(Some(directory), &request.name, &wanted)
             .filter(|_| is_lockable);
-        let pinned = pinned.unwrap_or_else(|| lockfile.highest(wanted));
-        let (root, members) = graph::resolve(registry, &self.owner, pinned, &present).await?;
+        let import = Import {
+            declared,
+            pinned: pinned.unwrap_or_else(|| lockfile.highest(wanted)),
+            scope,
+            earlier: request.earlier.as_deref().and_then(Id::parse),
+        };
+        let (root, members) = graph::resolve(registry, &self.owner, import, &present).await?;
         if self.used().packages.len() + members.len() > PACKAGES_MAX {
             return Err(Error::Many { max: PACKAGES_MAX });
         }
@@ -174,6 +203,27 @@ impl Installs {
         }
         self.used().bytes += bytes;
         Ok(json!({"id": root.to_string(), "packages": told}))
+    }
+
+    async fn project(&self, source: ProjectSource) -> Result<Arc<Project>, Error> {
+        if source == ProjectSource::default() {
+            return Ok(Arc::default());
+        }
+        let last = self.used().project.take();
+        let (source, project) = match last.filter(|(last, _)| *last == source) {
+            Some(last) => last,
+            None => {
+                let parsed = spawn_blocking(move || {
+                    let (files, hashes, paths) = &source;
+                    let npm_lock = Lockfile::new(hashes.clone(), paths.clone());
+                    let project = Project::parse(files, npm_lock);
+                    project.map(|project| (source, Arc::new(project)))
+                });
+                parsed.await.map_err(|_| Error::Stopping)??
+            }
+        };
+        self.used().project = Some((source, Arc::clone(&project)));
+        Ok(project)
     }
 
     /// Fetches the archives of all members. The second map has those that are missing or blocked, which fail the import
@@ -246,18 +296,25 @@ fn entry(
     let peers: Vec<_> = needs
         .filter_map(|(name, (_, need))| (*need == DependencyKind::Peer).then_some(name))
         .collect();
+    let declared = member.release.needs().into_iter();
+    let ranges: BTreeMap<_, _> = declared.map(|(name, (range, _))| (name, range)).collect();
     let packs: Vec<_> = files
         .packs
         .iter()
         .map(|pack| (pack.id, pack.contents_bytes))
         .collect();
     json!({
-        "id": id.to_string(), "integrity": integrity, "dependencies": dependencies, "peers": peers,
+        "id": id.to_string(), "integrity": integrity, "dependencies": dependencies, "peers": peers, "ranges": ranges,
         "native": member.native, "packs": packs, "index_end": files.index_end, "code_end": files.code_end,
     })
 }
 
 fn refusal(error: &Error) -> Value {
     // Truncate the message, because a registry controls part of it.
-    json!({"error": {"code": error.code(), "message": format!("{:.2000}", error.to_string())}})
+    let message = format!("{:.2000}", error.to_string());
+    let mut fields = json!({"code": error.code(), "message": message});
+    if let Error::NotAllowed { name, .. } = error {
+        fields["package"] = name.as_str().into();
+    }
+    json!({"error": fields})
 }

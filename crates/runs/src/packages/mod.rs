@@ -9,7 +9,7 @@
 //! * `registry`, with `cache`, `client`, `integrity` and `unpack`: fetches packages.
 //! * `files`: a package's packs; `shared`: stores packages for all nodes.
 //! * `downloader`: fetches the node's own files, for Python.
-//! * `lockfile`: the workspace's package-lock.json.
+//! * `project`, with `lockfile`, `lock_formats`, `overrides` and `yaml`: what the importer's project prescribes.
 //! * `credentials`: tokens for `client`; `reason`: why a registry blocked a package.
 //! * `prepared`: caches resolved and compiled imports; `list`: lists a session's packages for callers.
 
@@ -24,13 +24,17 @@ mod graph;
 mod install;
 mod integrity;
 mod list;
+mod lock_formats;
 mod lockfile;
+mod overrides;
 mod prepared;
+mod project;
 mod reason;
 mod registry;
 mod requirement;
 mod shared;
 mod unpack;
+mod yaml;
 
 use std::sync::Arc;
 

@@ -17,6 +17,7 @@ use super::client::{Client, NPM_MEDIA_TYPES, Request, host};
 use super::error::Error;
 use super::files::PackageFiles;
 use super::integrity::Integrity;
+use super::lockfile::LockedHash;
 use super::requirement::{Id, Requirement};
 use super::shared::{SharedId, SharedPackages};
 use super::unpack::{ArchiveError, unpack};
@@ -33,6 +34,8 @@ const READERS_MAX: usize = 2;
 const CATALOG_BYTES_MAX: u64 = 256 << 20;
 /// Maximum size of an archive as it is sent.
 const ARCHIVE_BYTES_MAX: u64 = 64 << 20;
+/// Maximum number of allowed package names listed in an error message.
+const LISTED_NAMES_MAX: usize = 20;
 
 pub struct Registry {
     pub config: Arc<PackagesConfig>,
@@ -106,19 +109,20 @@ impl Registry {
         owner: &Owner,
         id: &Id,
         dist: &Dist,
-        locked: Option<&str>,
+        locked: Option<LockedHash<'_>>,
         spool: &PackSpool,
     ) -> Result<VerifiedPackage, Error> {
+        let id = &id.with_copy(0);
         let reported = Integrity::of(dist).ok_or_else(|| Error::NoIntegrity {
             package: id.to_string(),
         })?;
-        let locked = locked.map(|text| second_hash(id, text, &reported));
+        let locked = locked.map(|locked| second_hash(id, locked, &reported));
         let locked = locked.transpose()?.flatten();
         let integrity = reported.text();
         // Caches hold unpacked files, which cannot be hashed again. So the key names every hash that was checked, and a
         // lock file with another algorithm causes one more download.
         let key = match &locked {
-            Some(locked) => format!("{id} {integrity} {}", locked.text()),
+            Some((_, locked)) => format!("{id} {integrity} {}", locked.text()),
             None => format!("{id} {integrity}"),
         };
         let shared_id = SharedId::of(&key);
@@ -188,7 +192,7 @@ impl Registry {
         id: &Id,
         dist: &Dist,
         integrity: Integrity,
-        locked: Option<Integrity>,
+        locked: Option<(&'static str, Integrity)>,
         spool: PackSpool,
     ) -> Result<PackageFiles, Error> {
         let registry = self.of(&id.name)?;
@@ -200,9 +204,10 @@ impl Registry {
                     expected: integrity.text(),
                 });
             }
-            if let Some(locked) = locked.filter(|it| !it.matches(archive)) {
+            if let Some((file, locked)) = locked.filter(|(_, hash)| !hash.matches(archive)) {
                 return Err(Error::Locked {
                     package,
+                    file,
                     expected: locked.text(),
                 });
             }
@@ -247,6 +252,22 @@ impl Registry {
         read.await.map_err(|_| Error::Stopping)
     }
 
+    /// Fails unless the operator allows code to choose this package.
+    pub fn check_allowed(&self, name: &str) -> Result<(), Error> {
+        if self.config.allows(name) {
+            return Ok(());
+        }
+        let names = &self.config.allowed;
+        let allowed = match names.len() {
+            ..=LISTED_NAMES_MAX => names.join(", "),
+            _ => format!("{} and others", names[..LISTED_NAMES_MAX].join(", ")),
+        };
+        Err(Error::NotAllowed {
+            name: name.to_owned(),
+            allowed,
+        })
+    }
+
     fn of(&self, name: &str) -> Result<&Url, Error> {
         self.config.registry_of(name).ok_or_else(|| {
             let (variable, name) = (self.config.unset_variable_of(name), name.to_owned());
@@ -258,19 +279,25 @@ impl Registry {
     }
 }
 
-/// The lock file's hash, unless checking the registry's hash already proves it.
-fn second_hash(id: &Id, locked: &str, reported: &Integrity) -> Result<Option<Integrity>, Error> {
-    let locked = Integrity::parse(locked).ok_or_else(|| Error::InvalidLockHash {
+/// The lock file's name and hash, unless checking the registry's hash already proves it.
+pub fn second_hash(
+    id: &Id,
+    LockedHash { file, integrity }: LockedHash<'_>,
+    reported: &Integrity,
+) -> Result<Option<(&'static str, Integrity)>, Error> {
+    let locked = Integrity::parse(integrity).ok_or_else(|| Error::InvalidLockHash {
         package: id.to_string(),
-        integrity: format!("{locked:.200}"),
+        file,
+        integrity: format!("{integrity:.200}"),
     })?;
     match locked.accepts(reported) {
         Some(true) => Ok(None),
         Some(false) => Err(Error::Locked {
             package: id.to_string(),
+            file,
             expected: locked.text(),
         }),
-        None => Ok(Some(locked)),
+        None => Ok(Some((file, locked))),
     }
 }
 

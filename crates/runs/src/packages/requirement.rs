@@ -7,29 +7,65 @@ use nodejs_semver::{Range, Version};
 
 use super::error::Error;
 
+const ID_BYTES_MAX: usize = 512;
 const RANGE_BYTES_MAX: usize = 1024;
 
 /// One version of a package, written as `name@version`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id {
     pub name: String,
     pub version: Version,
+    /// Counts the further copies of this version that have other dependencies. They are written as `name@version_1`.
+    pub copy: u16,
 }
 
 impl Id {
     pub fn parse(text: &str) -> Option<Self> {
-        let (name, version) = text.rsplit_once('@')?;
+        let (name, version) = text
+            .rsplit_once('@')
+            .filter(|_| text.len() <= ID_BYTES_MAX)?;
+        let (version, copy) = version.split_once('_').unwrap_or((version, "0"));
         Some(Self {
             name: name.to_owned(),
             version: Version::parse(version).ok()?,
+            copy: copy.parse().ok()?,
         })
+    }
+
+    pub fn with_copy(&self, copy: u16) -> Self {
+        Self {
+            copy,
+            ..self.clone()
+        }
+    }
+
+    pub fn is_same_version(&self, other: &Self) -> bool {
+        self.name == other.name && self.version == other.version
     }
 }
 
 impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}@{}", self.name, self.version)
+        write!(f, "{}@{}", self.name, self.version)?;
+        match self.copy {
+            0 => Ok(()),
+            copy => write!(f, "_{copy}"),
+        }
     }
+}
+
+/// Splits `name@range`, whose name may have a scope. The range is empty if there is none.
+pub fn split_specifier(text: &str) -> (&str, &str) {
+    match text.match_indices('@').find(|&(position, _)| position > 0) {
+        Some((position, _)) => (&text[..position], &text[position + 1..]),
+        None => (text, ""),
+    }
+}
+
+/// Whether the text after `npm:` is a range, as Yarn writes it, and not the name of another package.
+fn starts_like_range(text: &str) -> bool {
+    let major = text.split('.').next().unwrap_or_default();
+    text.starts_with(['^', '~', '<', '>', '=', '*']) || major.parse::<u64>().is_ok()
 }
 
 /// A package and the versions of it that are acceptable.
@@ -56,6 +92,7 @@ impl Requirement {
     /// Parses an entry of `dependencies`.
     pub fn parse(name: &str, range: &str) -> Result<Self, Error> {
         let (name, text) = match range.strip_prefix("npm:") {
+            Some(own) if !own.contains('@') && starts_like_range(own) => (name, own),
             Some(other) => other
                 .rsplit_once('@')
                 .filter(|(name, _)| !name.is_empty())
@@ -84,6 +121,17 @@ impl Requirement {
             text: text.to_owned(),
             versions,
         })
+    }
+
+    /// Accepts only the version of `id`.
+    pub fn exactly(id: &Id) -> Result<Self, Error> {
+        Self::parse(&id.name, &id.version.to_string())
+    }
+
+    /// Whether a package that is already chosen will do. As in npm, any version satisfies a tag.
+    pub fn admits(&self, id: &Id) -> bool {
+        id.name == self.name
+            && (matches!(self.versions, Versions::Tag) || self.accepts(&id.version))
     }
 
     /// Returns whether a version satisfies the requirement. A tag never matches, because it needs the registry.

@@ -81,14 +81,16 @@ impl Inner {
         }
         // Other restores find a new file only once a process maps it, so its creator holds the lock until then.
         let restore_lock = self.warm.mapped.lock_restore(template.heap).await;
-        let file = if let Some(local) = self.warm.mapped.get(template.heap) {
+        let (file, restore_lock) = if let Some(local) = self.warm.mapped.get(template.heap) {
             drop(restore_lock);
-            local.file
+            (local.file, None)
         } else {
             let (_, links, _) = self.chain(Some(template.heap)).await?;
-            HeapFile::new(self.fold(Arc::clone(&engine), links).await?)
+            let folded = self.fold(Arc::clone(&engine), links).await?;
+            tracing::info!(template = %template.heap, "restored a template for a descendant");
+            (HeapFile::new(folded), Some(restore_lock))
         };
-        let _budget = self
+        let budget = self
             .restore_budget
             .take(OVERLAY_COPIES * memory_bytes(&links).min(bytes_max))
             .await;
@@ -104,7 +106,16 @@ impl Inner {
         )
         .await;
         let session = opened.map_err(|error| unavailable(&error))?;
-        Ok(Some(self.warm.track(session, chain)))
+        let process = self.warm.track(session, chain);
+        drop(budget);
+        if let Some(restore_lock) = restore_lock {
+            drop(restore_lock);
+            // A task's process ends whenever it parks. Without an idle one, each wake-up would fold the template again.
+            if let Err(error) = Box::pin(self.keep_warm(template.heap)).await {
+                tracing::debug!(template = %template.heap, %error, "cannot keep a template warm");
+            }
+        }
+        Ok(Some(process))
     }
 
     /// Returns the large template of `heap`, and one delta from it to `heap`. Returns `None` unless a process maps that

@@ -90,6 +90,17 @@ pub enum PackagesError {
         /// The variable's name.
         name: String,
     },
+    /// The `--npmrc` file restricts versions in a way that the node cannot apply.
+    #[error(
+        "`{key}` in line {line} of --npmrc is not supported, so other versions would be installed: remove the line, and \
+         set that policy in your registry"
+    )]
+    Choice {
+        /// The line number, starting at 1.
+        line: usize,
+        /// The setting.
+        key: &'static str,
+    },
     /// A credential is not a valid header value.
     #[error(
         "the --npmrc credential for {place} cannot be sent: use printable ASCII for a token and base64 for `_password`"

@@ -1,4 +1,5 @@
-//! Parses the registries and credentials in an `.npmrc` file. All other keys are ignored.
+//! Parses the registries and credentials in an `.npmrc` file. Of the other keys, it refuses those that would change
+//! which versions are chosen, and warns about those that configure connections.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,6 +18,24 @@ pub(in crate::config) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// The keys of a credential. npm requires them to name their registry.
 const CREDENTIAL_KEYS: [&str; 4] = ["_authToken", "_auth", "username", "_password"];
+
+/// The keys that make npm choose other versions than the newest.
+const CHOICE_KEYS: [&str; 4] = ["before", "min-release-age", "minimum-release-age", "tag"];
+/// The keys that configure npm's connections, and what does that for the node.
+const CONNECTION_KEYS: [(&[&str], &str); 3] = [
+    (
+        &["proxy", "https-proxy", "noproxy"],
+        "set HTTPS_PROXY and NO_PROXY instead",
+    ),
+    (
+        &["ca", "ca[]", "cafile", "strict-ssl"],
+        "certificates are always verified, so name a private CA with --net-ca",
+    ),
+    (
+        &["cert", "key", "certfile", "keyfile"],
+        "client certificates are not supported, so use a token",
+    ),
+];
 
 /// The parsed contents of an `.npmrc` file.
 #[derive(Debug, Default)]
@@ -98,6 +117,18 @@ impl Npmrc {
             let key = expanded.as_deref().unwrap_or(key);
             let (of, key) = key.rsplit_once(':').unwrap_or(("", key));
             let is_registry = key == "registry" && (of.is_empty() || of.starts_with(['@', '$']));
+            if let Some(key) = CHOICE_KEYS.into_iter().find(|known| *known == key)
+                && !matches!(unquoted(value), "" | "0" | "null" | "latest")
+            {
+                return Err(PackagesError::Choice { line, key });
+            }
+            if let Some((_, remedy)) = CONNECTION_KEYS.iter().find(|(keys, _)| keys.contains(&key))
+                && !matches!(unquoted(value), "" | "null" | "true")
+            {
+                npmrc.warnings.push(format!(
+                    "`{key}` in line {line} of --npmrc has no effect: {remedy}"
+                ));
+            }
             if !is_registry && !CREDENTIAL_KEYS.contains(&key) {
                 continue;
             }
@@ -259,6 +290,17 @@ mod tests {
         let unrelated =
             parse("; _auth=x\n#//a.example/:_auth=${UNSET}\n//a.example/:email=${UNSET}");
         assert_eq!(unrelated.unwrap().warnings, [""; 0]);
+    }
+
+    #[test]
+    fn settings_that_the_node_cannot_apply_are_reported() {
+        let refused = parse("fund=false\nmin-release-age = 7").unwrap_err();
+        assert!(matches!(refused, PackagesError::Choice { line: 2, .. }));
+        let npmrc = parse("tag=latest\n; before=2020\nstrict-ssl=true\ncafile=/ca.pem").unwrap();
+        let [warning] = &npmrc.warnings[..] else {
+            panic!("{npmrc:?}");
+        };
+        assert!(warning.contains("--net-ca"), "{warning}");
     }
 
     #[test]

@@ -62,6 +62,7 @@ const FILES: &[(&str, &str)] = embed![
     "_mcp_v8/patch_logs.py",
     "_mcp_v8/pdf_encryption.py",
     "_mcp_v8/pip.py",
+    "_mcp_v8/pip_options.py",
     "_mcp_v8/placeholders.py",
     "_mcp_v8/pools.py",
     "_mcp_v8/preloaded.py",

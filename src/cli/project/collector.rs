@@ -43,6 +43,12 @@ pub enum Error {
         "the test files belong to different projects: run this command in a directory that contains them all"
     )]
     SeveralProjects,
+    #[error(
+        "this file is in a member of the workspace {}, whose lock file and other members are not sent with it: install the \
+         workspace's packages first",
+        root.display()
+    )]
+    UninstalledWorkspace { root: PathBuf },
 }
 
 pub fn unreadable(path: &Path) -> impl FnOnce(io::Error) -> Error {

@@ -6,6 +6,7 @@
 mod collector;
 mod installed;
 mod notebook;
+mod package_settings;
 mod python;
 pub mod python_syntax;
 mod scan;

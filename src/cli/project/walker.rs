@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::collector::{Error, FileCollector, manifest, read, unreadable};
 use super::installed::{DEPENDENCIES, PackageImport};
+use super::package_settings;
 use super::scan::scan;
 use super::tsconfig::{self, TsConfig};
 use crate::cli::source::{has_jsx, language_of};
@@ -206,7 +207,7 @@ impl<'a> ImportWalker<'a> {
         match PackageImport::find(name, subpath, &from, place) {
             Some(installed) => self.packages.push(installed),
             // Declared but not installed: the package comes from a registry, at the versions in the lockfile.
-            None if is_declared => self.include(Path::new("package-lock.json"))?,
+            None if is_declared => package_settings::gather(self.root, self.place, self.gathered)?,
             None => {}
         }
         Ok(())

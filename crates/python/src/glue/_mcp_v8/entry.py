@@ -185,6 +185,7 @@ def _evaluate(source: str, state: runs.Run) -> object:
     # Python shows a warning once for each line number of a module, and all cells share one module.
     _namespace.pop("__warningregistry__", None)
     statements, expression = state.code = cells.compile_cell(source)
+    packages.obey_metadata(source)
     try:
         if cells.is_async(statements) or cells.is_async(expression):
             value = event_loop.run_top_level(cells.evaluate_async(statements, expression, _namespace), _context)

@@ -19,6 +19,7 @@ SITE_DIRECTORY = site.getsitepackages()[0]
 LIBRARY_DIRECTORY = "/usr/lib"
 # Many libraries try to import this large package, and work as well without it.
 EXPLICIT_MODULES = ("pyarrow",)
+METADATA_START = "# /// script"
 # The modules between an import statement and a finder.
 IMPORT_MACHINERY = ("importlib", "_frozen_importlib", "_mcp_v8", "runpy")
 
@@ -44,6 +45,8 @@ class DeniedError(InstallError):
 # The top-level files and directories of each installed package.
 installed: dict[str, list[str]] = {}
 versions: dict[str, str] = {}
+# The hashes that `pip install` was given. If it has failed, an import must not install another wheel instead.
+required_hashes: dict[str, list[str]] = {}
 # False while the template is built, in which libraries probe for their optional dependencies.
 may_download = True
 
@@ -90,6 +93,14 @@ def download(**wanted: object) -> list[Package]:
     return list(index.values())
 
 
+def obey_metadata(source: str) -> None:
+    """Installs what a script declares in its header, if it has one."""
+    if METADATA_START in source:
+        from .pip import install_script_dependencies
+
+        install_script_dependencies(source)
+
+
 def _unpack(package: Package) -> None:
     name = package["name"]
     before = set(os.listdir(SITE_DIRECTORY))
@@ -125,11 +136,13 @@ def is_explicit_import() -> bool:
 def _download_module(module: str) -> None:
     """A failure looks like a missing module, so that code can do without it. The run's error then gets the cause."""
     name = on_demand().get(module)
+    hashes = {package: digests for package, digests in required_hashes.items() if package not in versions}
+    fields = {"options": {"hashes": hashes}} if hashes else {}
     try:
         if name is not None and module not in EXPLICIT_MODULES:
-            download(requirements=[name])
+            download(requirements=[name], **fields)
         elif may_download and module not in stand_ins.MODULES and is_explicit_import():
-            download(module=module)
+            download(module=module, **fields)
     except DeniedError:
         pass
     except InstallError as error:

@@ -1,38 +1,17 @@
-"""`pip` and `micropip`, within the operator's list."""
+"""`pip`, `micropip` and a script's inline metadata, within the operator's list."""
 
-import codecs
-import os
+import ast
 import re
-import shlex
 import sys
-from collections.abc import Iterator
-from importlib import import_module
+import tomllib
 from importlib.metadata import PackageNotFoundError, metadata
-from pathlib import Path
 from types import ModuleType
 
 from . import packages, runs
+from .pip_options import Request, name_of, unsupported
 
-# These options change nothing here, but they have a value.
-IGNORED_OPTIONS = (
-    *("--progress-bar", "--root-user-action", "--only-binary", "--no-binary", "--timeout", "--default-timeout", "--retries"),
-    *("--cache-dir", "--upgrade-strategy", "--trusted-host", "--use-feature", "--hash"),
-)
 # These leave the output of `list`, `freeze` and `show` as it is.
 NEUTRAL_OPTIONS = ("--disable-pip-version-check", "--no-color", "--no-cache-dir", "--local", "-l", "--all", "--format=columns")
-REFUSED_OPTIONS = (
-    *("-i", "--index-url", "--extra-index-url", "-f", "--find-links"),
-    *("-e", "--editable", "-t", "--target", "--prefix", "-c", "--constraint", "--dry-run"),
-)
-# Scripts upgrade these out of habit.
-INSTALLERS = ("pip", "wheel", "micropip")
-FILE_DEPTH_MAX = 8
-# The mark of UTF-32 starts with that of UTF-16.
-BYTE_ORDER_MARKS = {
-    **dict.fromkeys([codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE], "utf-32"),
-    **dict.fromkeys([codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE], "utf-16"),
-}
-HASH_WARNING = "pip: `--hash` was ignored, because WebAssembly wheels have other hashes. Each wheel is checked against its source's hash."
 
 
 def fill(module: ModuleType) -> None:
@@ -44,8 +23,10 @@ def main(arguments: list[str]) -> int:
     command, *operands = [word for word in arguments if not word.startswith("-")] or [""]
     try:
         if command == "install":
-            is_quiet = any(re.fullmatch(r"-U?q+U?|--quiet", word) for word in arguments)
-            return _install(list(_requirements(arguments[arguments.index(command) + 1 :])), is_quiet=is_quiet)
+            request = Request()
+            position = arguments.index(command)
+            request.read_arguments(arguments[:position] + arguments[position + 1 :])
+            return _install(request, request.requirements)
         options = [word for word in arguments if word.startswith("-") and word not in (*NEUTRAL_OPTIONS, "--format=freeze")]
         if options and command in ("list", "freeze", "show"):
             return _fail(f"`pip {command}` does not support {options[0]} in this sandbox")
@@ -68,58 +49,50 @@ def _fail(message: str) -> int:
     return 1
 
 
-def _requirements(arguments: list[str], directory: str = "", depth: int = 0) -> Iterator[str]:
-    words = iter(arguments)
-    for word in words:
-        # Short options can be joined, and so can their value.
-        short = re.fullmatch(r"-[qUvI]*([riefct])(.*)", word)
-        option, _, value = (f"-{short[1]}", "", short[2]) if short else word.partition("=")
-        if option == "--hash":
-            runs.current.warn_once(HASH_WARNING)
-        if option in ("-r", "--requirement"):
-            yield from _read_requirements(os.path.join(directory, value or next(words, "")), depth + 1)
-        elif option in REFUSED_OPTIONS:
-            raise ValueError(f"{option} is not supported; packages come from the operator's sources, and are installed for this session")
-        elif word in IGNORED_OPTIONS:
-            next(words, None)
-        elif not word.startswith("-") and word not in INSTALLERS:
-            requirement, _, marker = word.partition(";")
-            if not marker or _applies(marker):
-                yield requirement
-
-
-def _read_requirements(path: str, depth: int) -> Iterator[str]:
-    if depth > FILE_DEPTH_MAX:
-        raise ValueError(f"{path} includes itself")
-    lines = (re.sub(r"(^|\s)#.*", "", line) for line in _decode(Path(path).read_bytes()).splitlines())
-    for line in "\n".join(lines).replace("\\\n", " ").splitlines():
-        line = re.sub(r"\$\{([A-Z0-9_]+)\}", lambda match: os.environ.get(match[1]) or match[0], line)
-        requirement, *options = re.split(r"(?:^|\s)(?=-)", line.strip(), maxsplit=1)
-        words = [requirement.strip(), *shlex.split("".join(options))]
-        yield from _requirements(list(filter(None, words)), os.path.dirname(path), depth)
-
-
-def _decode(data: bytes) -> str:
-    marked = next((encoding for mark, encoding in BYTE_ORDER_MARKS.items() if data.startswith(mark)), None)
-    declared = re.match(rb"(?:.*\n)??#.*coding[:=]\s*([-\w.]+)", data)
-    return data.decode(marked or (declared[1].decode() if declared else "utf-8-sig"))
-
-
-def _applies(marker: str) -> bool:
+def install_script_dependencies(source: str) -> None:
+    """Obeys inline script metadata (PEP 723). Otherwise, the script's imports would install other versions."""
+    block = re.search(rf"(?m)^\ufeff?{packages.METADATA_START}\r?\n((?:#(?: .*)?\r?\n)+)# ///\r?$", source)
+    if block is None or not _is_complete(source[: block.start()]):
+        return
     try:
-        return bool(import_module("packaging.markers").Marker(marker).evaluate())
-    except ImportError:
-        raise ValueError(f"the marker `{marker.strip()}` needs the package `packaging`; remove it") from None
+        fields = tomllib.loads(re.sub(r"(?m)^# ?", "", block[1]))
+        request = Request()
+        for line in fields.get("dependencies", ()):
+            request.add(line)
+        for key in fields.get("tool", {}).get("uv", ()):
+            raise ValueError(f"`{key}` in [tool.uv] is not supported; remove it")
+        python = {"python": fields["requires-python"]} if "requires-python" in fields else {}
+        packages.download(requirements=request.requirements, **python)
+    except (ValueError, packages.InstallError) as error:
+        raise ImportError(f"the script's `{packages.METADATA_START}` block cannot be satisfied: {error}") from None
 
 
-def _install(requirements: list[str], *, is_quiet: bool) -> int:
+def _is_complete(code: str) -> bool:
+    """If not, what follows is in a string or a cell magic, and so belongs to another script."""
     try:
-        added = packages.download(requirements=requirements)
+        ast.parse(code.removeprefix("\ufeff"))
+    except SyntaxError:
+        return False
+    return True
+
+
+def _download(request: Request, requirements: list[str]) -> list[packages.Package]:
+    for requirement in requirements:
+        packages.required_hashes.pop(name_of(requirement), None)
+    packages.required_hashes.update(request.hashes)
+    return packages.download(requirements=requirements, **request.fields())
+
+
+def _install(request: Request, requirements: list[str]) -> int:
+    try:
+        added = _download(request, requirements)
     except packages.InstallError as error:
-        if len(requirements) > 1:
-            return max(_install([requirement], is_quiet=is_quiet) for requirement in requirements)
-        return _fail(str(error))
-    if not is_quiet:
+        # With hashes, pip installs everything or nothing.
+        if len(requirements) > 1 and "requires_hashes" not in request.flags:
+            return max(_install(request, [requirement]) for requirement in requirements)
+        is_upgrade = "upgrades" in request.flags and any(name_of(requirement) in packages.versions for requirement in requirements)
+        return _fail(f"{error}. An installed package cannot be upgraded; to keep it, omit --upgrade" if is_upgrade else str(error))
+    if not request.is_quiet:
         names = " ".join(f"{package['name']}-{package['version']}" for package in added)
         print(f"Successfully installed {names}" if added else f"Requirement already satisfied: {' '.join(requirements)}")
     return 0
@@ -131,8 +104,28 @@ def _list(*, is_frozen: bool) -> None:
         print(f"{name}=={version}" if is_frozen else f"{name:24} {version}")
 
 
-async def _micropip_install(requirements: str | list[str], *_args: object, **_options: object) -> None:
+async def _micropip_install(
+    requirements: str | list[str],
+    keep_going: bool = False,
+    deps: bool = True,
+    credentials: str | None = None,
+    pre: bool = False,
+    index_urls: object = None,
+    *,
+    constraints: list[str] | None = None,
+    reinstall: bool = False,
+    verbose: object = None,
+) -> None:
+    """Has micropip's signature. `keep_going` and `verbose` only change its messages, and a conflict fails despite `reinstall`."""
+    if index_urls or credentials:
+        raise unsupported("`index_urls`" if index_urls else "`credentials`")
+    request = Request()
+    request.flags = {flag for flag, is_set in (("omits_dependencies", not deps), ("allows_prereleases", pre)) if is_set}
+    for line in [requirements] if isinstance(requirements, str) else requirements:
+        request.add(line)
+    for line in constraints or ():
+        request.add(line, is_constraint=True)
     try:
-        packages.download(requirements=list(_requirements([requirements] if isinstance(requirements, str) else list(requirements))))
+        _download(request, request.requirements)
     except packages.InstallError as error:
         raise ValueError(str(error)) from None

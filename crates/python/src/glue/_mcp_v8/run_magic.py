@@ -11,6 +11,7 @@ from io import StringIO
 from pathlib import Path
 from types import ModuleType
 
+from . import packages
 from .magic_calls import Invocation, UsageError
 
 _MODULE_NAMES = ("__name__", "__file__", "__doc__", "__spec__", "__loader__", "__package__", "__cached__", "__builtins__")
@@ -57,7 +58,9 @@ def _run_script(path: str, call: Invocation, *, is_shared: bool, name: str) -> N
     if os.path.isdir(path) or path.endswith((".zip", ".pyz", ".pyc")):
         _export(runpy.run_path(path, call.frame.f_globals if is_shared else None, name), call)
         return
-    code = compile(Path(path).read_bytes(), os.path.abspath(path), "exec")
+    source = Path(path).read_bytes()
+    code = compile(source, os.path.abspath(path), "exec")
+    packages.obey_metadata(source.decode(errors="replace"))
     main = sys.modules["__main__"]
     module = main if is_shared else ModuleType(name)
     vars(module).update(__name__=name, __file__=os.path.abspath(path))

@@ -22,7 +22,7 @@ from types import FrameType
 from _mcp_v8_bridge import set_alarm
 from _mcp_v8_core import schedule
 
-from . import exits, figures, open_files, operations, pip, runs, session_imports, tracebacks
+from . import exits, figures, open_files, operations, packages, runs, session_imports, tracebacks
 from .commands import Command, Outcome
 from .immediate_exit import ImmediateExit, end_script
 from .operations import Script, ScriptTimeout, script_deadline
@@ -215,6 +215,8 @@ def _execute(arguments: list[str], sources: list[bytes]) -> None:
     if "-V" in options or "--version" in options:
         print("Python", sys.version.split()[0])
     elif options.get("-m") == "pip":
+        from . import pip
+
         sys.exit(pip.main(operands))
     elif "-m" in options:
         start(["-m", *operands], os.getcwd())
@@ -239,6 +241,7 @@ def _execute(arguments: list[str], sources: list[bytes]) -> None:
         except OSError as error:
             raise _usage_error(f"can't open file {path!r}: [Errno {error.errno}] {error.strerror}") from None
         sources.append(source)
+        packages.obey_metadata(source.decode(errors="replace"))
         exec(compile(source, path, "exec"), namespace)
 
 

@@ -11,13 +11,16 @@ const { add, removals } = require("internal:workspace/tree");
 const { PACKAGES } = internal.modules;
 
 /**
- * `id` is `name@version`, and `dependencies` has ids by the names that it imports. `peers` are some of those names,
+ * `id` is `name@version`, followed by `_1`, `_2` and so on for further copies with other dependencies. `dependencies` has
+ * ids by the names that it imports, and `ranges` what it declares for them. `peers` are some of those names,
  * `native` others that were left out. `packs` are pieces of one row of bytes, each with its length: up to `index_end`
  * an `Index`, up to `code_end` the files that may be modules, then the rest. `asked` is `prepared.js`'s.
  * @typedef {object} Installed
  * @property {string} id
  * @property {string} integrity
  * @property {{ [name: string]: string }} dependencies
+ * @property {{ [name: string]: string }} [ranges]
+ * @property {string} [importer] the file whose import has installed it
  * @property {string[]} peers
  * @property {string[]} native
  * @property {[string, number][]} packs
@@ -182,7 +185,7 @@ exports.list = () => [...installed.keys()].sort().map((id) => {
   const { integrity, dependencies, packs } = installed.get(id);
   return {
     name: nameOf(id),
-    version: id.slice(id.lastIndexOf("@") + 1),
+    version: id.slice(id.lastIndexOf("@") + 1).split("_")[0],
     integrity,
     bytes: packs.reduce((sum, [, length]) => sum + length, 0),
     imported_as: [...asked.keys()].filter((key) => asked.get(key) === id),

@@ -2,10 +2,9 @@
 // allowed, and chooses the versions.
 
 const { PACKAGE, ask } = require("internal:ask");
-const { coded } = require("internal:fs/errors");
-const { isFile, isSame, take } = require("internal:modules/files");
-const { asked, installed, nameOf, ownerOf } = require("internal:modules/installed");
+const { asked, directoryOf, installed, nameOf, ownerOf } = require("internal:modules/installed");
 const { around, nativeAddOn, read } = require("internal:modules/packages");
+const { memberOf, projectOf } = require("internal:modules/project");
 const { MAIN_DIRECTORY } = internal.modules;
 
 /** Ids by names, of what code has imported last and of peers: what a name alone means. @type {Map<string, string>} */
@@ -24,92 +23,129 @@ const rangesIn = (...manifests) => {
   return ranges;
 };
 
-/** What package-lock.json said when it was read last. */
-let lock = { taken: undefined, hashes: {}, paths: {} };
+/**
+ * Packages load these optional peers only when code has chosen that database. Most others are only tried, and the package
+ * works without them.
+ */
+const DRIVERS = [
+  "pg", "pg-cursor", "pg-hstore", "pg-query-stream", "postgres", "mysql2", "mariadb", "mssql", "tedious", "mongodb", "redis", "ioredis",
+  "sql.js",
+];
 
 /**
- * The hashes of archives in that file by ids, and the ids by their paths.
- * @returns {{ hashes: { [id: string]: string }, paths: { [path: string]: string } }}
+ * The answers that a project's files have decided, by the importer's package and what it has asked for. One holds until
+ * these files change.
+ * @type {Map<string, { project: import("./project").Project | undefined, id: string }>}
  */
-const locked = () => {
-  if (lock.taken !== undefined && isSame(lock.taken)) return lock;
-  const taken = take(`${MAIN_DIRECTORY}/package-lock.json`);
-  let packages;
-  try {
-    packages = JSON.parse(taken.text ?? "null")?.packages;
-  } catch (error) {
-    throw coded(Error, "ERR_INVALID_PACKAGE_CONFIG", `Invalid lock file ${taken.path}. ${error.message}`);
+const decided = new Map();
+
+/** @typedef {{ name: string, range: string, declared: { [name: string]: string }, isExplicit: boolean }} Wanted */
+
+/**
+ * Asks the node, and records the packages that it adds.
+ * @param {Wanted} wanted @param {string} importer @param {import("./project").Project | undefined} project
+ * @param {{ earlier?: string, member_version?: string }} more
+ * @returns {{ id?: string, error?: { code: string, message: string } }}
+ */
+const request = ({ name, range, declared, isExplicit }, importer, project, more) => {
+  // Once a project is involved, a package that the session has may have other dependencies than this importer must get.
+  const resolutions = project === undefined && decided.size === 0 ? undefined : Object.fromEntries(
+    [...installed].map(([id, { integrity, dependencies, peers, ranges }]) => [id, { integrity, dependencies, peers, ranges }]),
+  );
+  const ownName = project === undefined ? undefined : around(importer)?.data.name;
+  const { reply } = ask(PACKAGE, {
+    name, range, declared, installed: [...installed.keys()], shared: [...shared.values()], importer, resolutions,
+    importer_name: typeof ownName === "string" ? ownName : undefined, is_explicit: isExplicit, ...project?.fields, ...more,
+  });
+  for (const it of reply.packages ?? []) {
+    Object.setPrototypeOf(it.dependencies, null);
+    it.importer = importer;
+    if (!installed.has(it.id)) installed.set(it.id, it);
+    for (const peer of it.peers) {
+      if (!shared.has(peer)) shared.set(peer, it.dependencies[peer]);
+    }
   }
-  lock = { taken, hashes: { __proto__: null }, paths: { __proto__: null } };
-  for (const [place, it] of Object.entries(packages ?? {})) {
-    const at = place.lastIndexOf("node_modules/");
-    if (at === -1 || typeof it?.version !== "string") continue;
-    const id = `${it.name ?? place.slice(at + "node_modules/".length)}@${it.version}`;
-    lock.paths[place] = id;
-    // A bundled copy of the same version has no hash, and must not erase this one.
-    lock.hashes[id] ||= `${it.integrity ?? ""}`;
-  }
-  return lock;
+  return reply;
 };
 
-/** @param {string} id of a dependency of the workspace whose version the node has chosen */
-const warnOfIgnoredLockFile = (id) => {
-  const file = ["yarn.lock", "pnpm-lock.yaml", "bun.lock", "npm-shrinkwrap.json"].find((name) => isFile(`${MAIN_DIRECTORY}/${name}`));
-  if (file === undefined) return;
-  host.warn(`${id} was installed without regard to ${file}; for the locked versions, install into node_modules or use a shell command`);
-};
-
-/** The id for a name and a range; nothing on a node without packages. @returns {string | undefined} */
-const install = (name, range, declared, importer, isRequired) => {
+/**
+ * The package for a name and a range; nothing on a node without packages.
+ * @param {Wanted} wanted @param {string} importer @param {boolean} isRequired
+ * @returns {{ id?: string, root?: string }}
+ */
+const install = (wanted, importer, isRequired) => {
+  const { name, range } = wanted;
   const key = range === "" ? name : `${name}@${range}`;
-  let id = asked.get(key) ?? (range === "" ? shared.get(name) : installed.get(key)?.id);
-  if (id === undefined) {
-    const { hashes, paths } = locked();
-    const { reply } = ask(PACKAGE, {
-      name, range, declared, installed: [...installed.keys()], shared: [...shared.values()], locked: hashes,
-      lock_paths: paths, importer,
-    });
-    if (reply.error !== undefined) {
-      const { code, message } = reply.error;
-      if (code === "packages_off") return undefined;
+  const project = projectOf(importer);
+  const decisionKey = `${around(importer)?.directory} ${wanted.isExplicit} ${key}`;
+  const decision = decided.get(decisionKey);
+  let id = decision?.id ?? asked.get(key) ?? (range === "" ? shared.get(name) : installed.get(key)?.id);
+  const isDecided = decision !== undefined && decision.project === project;
+  if (id === undefined || (!isDecided && (project !== undefined || decided.size > 0))) {
+    const member = project === undefined || wanted.isExplicit ? undefined : memberOf(project, name, range);
+    if (member !== undefined && /^(?:\*?$|workspace:)/.test(range)) return { root: member.directory };
+    const reply = request(wanted, importer, project, { earlier: id, member_version: member && `${member.data.version}` });
+    const code = reply.error?.code;
+    // A session keeps what it has, whatever the node allows by now.
+    const isKept = code === "packages_off" || (code === "package_denied" && id !== undefined && reply.error.package === nameOf(id));
+    if (code !== undefined && !isKept) {
       const nested = require("internal:modules/nested_package").nestedPackageHint(name);
       const advice = nested === undefined ? "" : `. But ${nested}`;
-      const error = new Error(`Cannot install package '${key.slice(0, 200)}': ${message}${advice}`, { cause: { code } });
+      const error = new Error(`Cannot install package '${key.slice(0, 200)}': ${reply.error.message}${advice}`, { cause: { code } });
       throw Object.assign(error, { code: isRequired ? "MODULE_NOT_FOUND" : "ERR_MODULE_NOT_FOUND" });
     }
-    for (const it of reply.packages) {
-      Object.setPrototypeOf(it.dependencies, null);
-      if (!installed.has(it.id)) installed.set(it.id, it);
-      for (const peer of it.peers) {
-        if (!shared.has(peer)) shared.set(peer, it.dependencies[peer]);
-      }
-    }
-    id = reply.id;
-    if (declared[name] === range && !(id in hashes)) warnOfIgnoredLockFile(id);
+    if (!isKept) id = reply.id;
+    if (id === undefined) return { root: member?.directory };
+    if (project !== undefined || decided.size > 0) decided.set(decisionKey, { project, id });
   }
   asked.set(key, id);
   shared.set(name, id);
-  return id;
+  return { id };
 };
 
 /**
- * The id of the package that a file means by a name, where no `node_modules` has it.
+ * Installs an optional peer if it is a driver, and otherwise remembers it for the run's hint.
+ * @param {Wanted} wanted @param {import("./installed").Installed} owner @param {string} file @param {boolean} isRequired
+ * @returns {{ id?: string, root?: string }}
+ */
+const optionalPeer = (wanted, owner, file, isRequired) => {
+  const record = (remedy) =>
+    require("internal:packages/absent_peers").recordAbsentPeer({ owner: nameOf(owner.id), peer: wanted.name, file, remedy });
+  try {
+    if (DRIVERS.includes(wanted.name)) return install(wanted, owner.importer ?? file, isRequired);
+  } catch (error) {
+    record(error.message);
+    throw error;
+  }
+  record(`Import '${wanted.name}' first`);
+  return {};
+};
+
+/**
+ * The package that a file means by a name, where no `node_modules` has it: one of a registry, or a member of its workspace.
  * @param {string} name
  * @param {string | undefined} range that of an `npm:` specifier
  * @param {string} parent the file
  * @param {boolean} isRequired
- * @returns {string | undefined}
+ * @returns {{ id?: string, root?: string }}
  */
 module.exports = (name, range, parent, isRequired) => {
   const owner = ownerOf(parent);
   if (owner?.native.includes(name)) throw nativeAddOn(parent, name);
-  if (owner !== undefined && range === undefined && nameOf(owner.id) === name) return owner.id;
+  if (owner !== undefined && range === undefined && nameOf(owner.id) === name) return { id: owner.id };
   const own = around(parent)?.data;
   const isOfPackage = owner !== undefined || parent.includes("/node_modules/");
-  const declared = rangesIn(read(MAIN_DIRECTORY).data, isOfPackage ? { dependencies: own?.dependencies } : own);
-  const wanted = range ?? declared[name];
-  if (wanted !== undefined || !isOfPackage) return install(name, wanted ?? "", declared, parent, isRequired);
+  // A package belongs to the project that it was installed for.
+  const importer = owner?.importer ?? parent;
+  const ofImporter = importer === parent ? undefined : around(importer)?.data;
+  const declared = rangesIn(read(MAIN_DIRECTORY).data, ofImporter, isOfPackage ? { dependencies: own?.dependencies } : own);
+  const wanted = { name, range: range ?? declared[name] ?? "", declared, isExplicit: range !== undefined };
+  if (wanted.isExplicit || name in declared || !isOfPackage) return install(wanted, importer, isRequired);
   // Packages try names to see what is there, which must not install anything.
-  return shared.get(name) ?? [...installed.keys()].find((id) => nameOf(id) === name);
+  const id = shared.get(name) ?? [...installed.keys()].find((id) => nameOf(id) === name);
+  if (id !== undefined || owner === undefined) return { id };
+  const manifest = read(directoryOf(owner.id)).data;
+  if (manifest?.peerDependenciesMeta?.[name]?.optional !== true) return {};
+  return optionalPeer({ ...wanted, range: rangesIn({ dependencies: manifest.peerDependencies })[name] ?? "" }, owner, parent, isRequired);
 };
 module.exports.shared = shared;

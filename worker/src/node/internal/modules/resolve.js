@@ -112,7 +112,7 @@ const installed = () => require("internal:modules/installed");
  */
 const placeOf = (name, rest, range, isBare, parent, isRequired) => {
   const isOfRegistry = parent.startsWith(PACKAGES);
-  let id = isBare && isOfRegistry ? installed().ownerOf(parent)?.dependencies[name] : undefined;
+  const id = isBare && isOfRegistry ? installed().ownerOf(parent)?.dependencies[name] : undefined;
   // What a package brings along in its archive has a `node_modules` of its own.
   if (isBare && (id === undefined || parent.includes("/node_modules/"))) {
     const root = inNodeModules(name, dirname(parent));
@@ -120,9 +120,10 @@ const placeOf = (name, rest, range, isBare, parent, isRequired) => {
     const file = isRequired && !isOfRegistry ? asLooseModule(name + rest, dirname(parent)) : undefined;
     if (file !== undefined) return { file };
   }
-  id ??= require("internal:modules/registry")(name, range, parent, isRequired);
-  if (id === undefined && isOfRegistry) throw notFound(name, parent, isRequired, `. Import '${name}' first`);
-  return { id };
+  if (id !== undefined) return { id };
+  const place = require("internal:modules/registry")(name, range, parent, isRequired);
+  if ((place.id ?? place.root) === undefined && isOfRegistry) throw notFound(name, parent, isRequired, `. Import '${name}' first`);
+  return place;
 };
 
 /** What might have been meant by a path that leads nowhere. */

@@ -1,5 +1,6 @@
 // Explains a package's failure or delay, where the cause is outside the package.
 
+const { absentPeerHint } = require("internal:packages/absent_peers");
 const { USE_A_COMMAND, alternativeTo } = require("internal:packages/alternatives");
 const { packagesIn, refusalOf } = require("internal:packages/refusals");
 
@@ -47,7 +48,8 @@ const refusalHint = (packages, message) => {
 exports.hint = (thrown, stack) => {
   const packages = packagesIn(stack);
   const [, message] = internal.describeError(thrown);
-  return [refusalHint(packages, message), packages.length > 0 && declarationHint(packages[0])].filter(Boolean).join("; ");
+  const hints = [refusalHint(packages, message), absentPeerHint(packages, message, stack), packages.length > 0 && declarationHint(packages[0])];
+  return hints.filter(Boolean).join("; ");
 };
 
 exports.reviewTimers = () => {

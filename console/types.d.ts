@@ -102,11 +102,13 @@ interface VariableChange {
   before?: { text: string; bytes: number };
   after?: { text: string; bytes: number };
   excerpt?: { before: string; after: string };
+  hidden?: boolean;
 }
 interface SessionDiff {
   differences: VariableChange[];
-  files?: { path: string; change: string; before_bytes?: number; after_bytes?: number; patch?: string }[];
+  files?: { path: string; change: string; before_bytes?: number; after_bytes?: number; before_mode?: string; after_mode?: string; patch?: string }[];
   files_omitted?: number;
+  tool_directories?: Record<string, number>;
   warnings?: string[];
 }
 

@@ -34,6 +34,7 @@ ARGUMENT = "a parameter of the method, or set by the handle"
 OMITTED = {
     "Agent": {"owner": "the same as belongs_to"},
     "CreateSessionBody": dict.fromkeys(["name", "from", "from_session_id", "commit"], ARGUMENT),
+    "ExecutionBody": {"read_clock_or_random": "only in a replay for `session migrate`"},
     "ExecutionRequestBody": {
         **dict.fromkeys(["code", "session", "session_id", "tools"], ARGUMENT),
         "execution_timeout_secs": "the name that mcp-js has for timeout_ms",

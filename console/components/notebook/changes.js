@@ -18,11 +18,12 @@ const AUTOMATIC_BYTES_MAX = 8 << 20;
 const SIGNS = { added: "+", changed: "~", removed: "−" };
 
 /** @param {SessionDiff} diff */
-function changesView({ differences, files = [], files_omitted = 0, warnings = [] }) {
+function changesView({ differences, files = [], files_omitted = 0, tool_directories = {}, warnings = [] }) {
   /** @type {(variable: VariableChange, side: "before" | "after") => Child} */
   const valueAt = (variable, side) => {
     const value = variable[side];
     if (!value) return h("span", "muted", "not defined");
+    if (variable.hidden && side === "after") return h("span", "muted", "changed in a part that is not printed");
     return variable.excerpt ? `…${variable.excerpt[side]}…` : [oneLine(value.text), value.bytes > value.text.length && "…"];
   };
   const omitted = files_omitted + Math.max(0, files.length - CHANGES_SHOWN_MAX) + Math.max(0, differences.length - CHANGES_SHOWN_MAX);
@@ -39,16 +40,20 @@ function changesView({ differences, files = [], files_omitted = 0, warnings = []
       ),
     files.slice(0, CHANGES_SHOWN_MAX).map((file) => {
       const size = h("span", "muted", formatBytes(file.after_bytes ?? file.before_bytes ?? 0));
-      return h("div", "file-diff", h("header", "row", h("span", "mono grow", file.path), size, badge(file.change)), file.patch && patchBlock(file.patch, file.path));
+      const modes = file.after_mode && h("span", "muted", `mode ${file.before_mode} to ${file.after_mode}`);
+      // The header says what git's own lines do, and a binary patch has no hunks.
+      const hunks = file.patch?.match(/^--- [^]*/m)?.[0];
+      return h("div", "file-diff", h("header", "row", h("span", "mono grow", file.path), modes, size, badge(file.change)), hunks && patchBlock(hunks, file.path));
     }),
     omitted > 0 && h("p", "help", `${plural(omitted, "further change")} not shown.`),
+    Object.entries(tool_directories).map(([directory, count]) => h("p", "help", `${plural(count, "file")} changed in ${directory}/.`)),
     warnings.map((warning) => h("p", "help", warning)),
-    !differences.length && !files.length && h("p", "muted", "No file or printed value changed. Closures, and the deep or late parts of large values, are not compared."),
+    !differences.length && !files.length && !omitted && !warnings.length && h("p", "muted", "No variable or file changed."),
   ];
 }
 
 /** @param {SessionDiff} diff */
-function changedNames({ differences, files = [], files_omitted = 0 }) {
+function changedNames({ differences, files = [], files_omitted = 0, warnings = [] }) {
   const changes = [
     ...differences.map(({ name, before, after }) => ({ name, isFile: false, change: before ? (after ? "changed" : "removed") : "added" })),
     ...files.map((file) => ({ name: file.path, isFile: true, change: file.change })),
@@ -57,7 +62,9 @@ function changedNames({ differences, files = [], files_omitted = 0 }) {
     .slice(0, NAMES_SHOWN_MAX)
     .map(({ name, isFile, change }) => h("span", { class: `change ${toneOf(change)}`, title: `${name}: ${change}` }, SIGNS[change], isFile && icon("file"), h("span", "name", name)));
   const omitted = changes.length + files_omitted - names.length;
-  return names.length ? [names, omitted > 0 && `and ${formatCount(omitted)} more`] : "No visible changes";
+  const caveat = warnings.length > 0 && h("span", { class: "muted", title: warnings.join("\n") }, "Compared only in part");
+  if (!names.length) return omitted > 0 ? [plural(omitted, "changed file"), caveat] : caveat || "No changes";
+  return [names, omitted > 0 && `and ${formatCount(omitted)} more`, caveat];
 }
 
 /**
@@ -86,7 +93,7 @@ export function changeSummaries(session) {
       observer.unobserve(summary);
       // After a failure the summary keeps its general title, and opening it shows the error.
       const diff = await compare(heaps.get(summary), false).catch(() => undefined);
-      if (diff && !diff.warnings?.length) fill(summary, changedNames(diff));
+      if (diff) fill(summary, changedNames(diff));
     }
     isLoading = false;
   });

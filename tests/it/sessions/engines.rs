@@ -247,7 +247,7 @@ async fn engine_upload_resumes_after_kill() {
 }
 
 #[tokio::test]
-async fn migration_warns_of_a_stored_random_value() {
+async fn forced_migration_names_a_stored_random_value() {
     let directory = tempfile::tempdir().expect("a directory");
     let node = node_in(directory.path(), &["--verify-states=false"]).await;
     run(&node, "s", "const fixed = 1").await;
@@ -256,12 +256,13 @@ async fn migration_warns_of_a_stored_random_value() {
     let arguments = ["session", "--url", &node.url(""), "migrate", "s", "--force"];
     let ended = run_program(program().args(arguments)).await;
     assert_eq!(ended.code, Some(0), "{ended:?}");
-    assert!(ended.out.contains("2 runs, 0 differences"), "{ended:?}");
     assert!(
-        ended.err.contains("warning: run 2 uses `Math.random`"),
+        ended.out.starts_with("run 2 uses `Math.random`")
+            && ended
+                .out
+                .contains("2 runs, 1 of which may store other values"),
         "{ended:?}"
     );
-    assert!(!ended.err.contains("run 1"), "{ended:?}");
 }
 
 #[tokio::test]
@@ -282,6 +283,7 @@ async fn migrates_session_when_replay_matches() {
     node.exec(given).await;
     run(&node, "other", "globalThis.x = Math.random()").await;
     run(&node, "other", "'same'").await;
+    run(&node, "id", "const id = crypto['random' + 'UUID']()").await;
     wait_until("the engine to be stored", async || {
         let (_, engines, _) = admin(directory.path(), &["engines"]).await;
         engines["engines"][0]["kept"] == true
@@ -327,6 +329,12 @@ async fn migrates_session_when_replay_matches() {
         (&given["input"], &given["limits"]),
         (&json!({"by": 3}), &json!({"heap_mb": 48}))
     );
+    // The responses are equal, and the code names no call.
+    let (code, report) = migrate(&["id"]).await;
+    assert_eq!(code, Some(1), "{report}");
+    assert_eq!(report["changed_values"], json!(["id"]), "{report}");
+    assert_eq!(report["volatile_runs"][0]["number"], 1, "{report}");
+    assert_ne!(engine("id").await, other);
     let (code, report) = migrate(&["other"]).await;
     assert_eq!(code, Some(1), "{report}");
     assert_eq!(report["differences"][0]["number"], 1, "{report}");

@@ -275,7 +275,8 @@ async fn session_tools_compare_branches_and_undo_runs() {
     .await;
     assert_eq!(
         text(&diff),
-        "changed a.txt (4 to 4 bytes)\n\n--- a/a.txt\n+++ b/a.txt\n@@ -1 +1 @@\n-one\n+two"
+        "changed a.txt (4 to 4 bytes)\n\ndiff --git a/a.txt b/a.txt\nindex 5626abf0f72e..f719efd430d5 100644\n\
+         --- a/a.txt\n+++ b/a.txt\n@@ -1 +1 @@\n-one\n+two"
     );
 
     let log = tool("session_log", json!({"session": "cafe"})).await;

@@ -190,5 +190,5 @@ class Faults(unittest.TestCase):
             node.flags += [f"--engine-file={engine}", "--packages-kept-mb=0"]
             node.restart()
             for session, expected in ("early", ["__init__.py"]), ("late", []):
-                node.cli("session", "migrate", session, "--url", node.url)
+                node.cli("session", "migrate", session, "--force", "--url", node.url)
                 self.assertEqual(node.client.result("compiled", session=session), expected)

@@ -112,7 +112,7 @@ class NodeTests(PythonTest):
                 node.restart()
 
                 self.assertEqual(client.result("prices['cake']", session="s"), 4)
-                node.cli("session", "migrate", "s")
+                node.cli("session", "migrate", "s", "--force")
                 self.assertNotEqual(client.call("/api/sessions/s")["engine"], old_engine)
                 self.assertEqual(client.result("prices", session="s"), {"tea": 3, "cake": 4})
                 self.assertTrue(client.call("/api/templates/shop/rebuild", method="POST")["engine_current"])

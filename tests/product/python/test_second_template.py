@@ -180,7 +180,7 @@ class SecondTemplateTest(unittest.TestCase):
             node.cli("admin", "engines", "add", export, "--directory-path", node.data)
             node.cli("session", "import", export, "copy")
             old_engine = node.client.call("/api/sessions/copy")["engine"]
-            node.cli("session", "migrate", "copy")
+            node.cli("session", "migrate", "copy", "--force")
             self.assertNotEqual(node.client.call("/api/sessions/copy")["engine"], old_engine)
             self.assertEqual(node.client.result("model.predict_proba(X[:5] + 0.3)", session="copy"), expected)
 

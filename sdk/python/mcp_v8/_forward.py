@@ -16,7 +16,9 @@ import anyio.from_thread
 import httpx
 
 from ._modes import Async, Spawn
+from ._proxies import describe_route
 from ._transport import POLL_TIMEOUT, Transport
+from ._tunnel import TunnelTransport
 from ._websocket import MESSAGE_BYTES_MAX, AbortedError, WebSocket, handshake_headers
 from .errors import Error, OutcomeUnknownError, UnavailableError
 
@@ -83,7 +85,10 @@ class Forwarder:
         overrides = {"http2": False, "limits": httpx.Limits(max_connections=None, max_keepalive_connections=0)}
         if not isinstance(client.mode, Async):
             options = {**options, "event_hooks": None}
-        transport = Transport(Async(**{**options, **overrides}), client.urls, client.retry_secs, client.local)
+        options = {**options, **overrides}
+        if any(url.startswith("http:") and describe_route(url, options) != url for url in client.urls):
+            options |= {"transport": TunnelTransport(options), "proxy": None, "mounts": None}
+        transport = Transport(Async(**options), client.urls, client.retry_secs, client.local)
         transport.node = client.node
         try:
             yield transport

@@ -1,12 +1,15 @@
 """Squid, with Debian's configuration and a password, as the outbound proxy of docs/reference/network.md."""
 
 import shutil
+import sys
 from base64 import b64encode
 from pathlib import Path
-from urllib.parse import unquote
+from urllib.parse import quote, unquote
 
 from tests.harness.conda_fixtures import conda_program
 from tests.harness.npm_fixtures import npm_fixture
+from tests.harness.tcp_relay import TcpRelay
+from tests.harness.testbed import ROOT
 
 from .counterpart_case import CounterpartCase, Server
 
@@ -20,6 +23,15 @@ ECHO = """await new Promise(resolve => {
   socket.onerror = event => resolve(event.error?.cause?.message ?? event.message);
 })"""
 STATUS = "await fetch(input).then(response => response.status, error => error.cause.message)"
+FORWARD = """
+import contextlib, logging, sys, httpx, mcp_v8
+logging.basicConfig(stream=sys.stdout)
+session = mcp_v8.connect(sys.argv[1], key=sys.argv[2], proxy=sys.argv[3]).session()
+session.bash("python3 -m http.server 8000 &", keep_processes=True, check=True)
+session.bash("until curl -s localhost:8000; do sleep 0.1; done", check=True)
+with session.forward(8000) as forward, contextlib.suppress(httpx.TransportError):
+    print(httpx.get(forward.url, timeout=60).status_code)
+"""
 
 
 class ProxyTests(CounterpartCase):
@@ -88,3 +100,12 @@ class ProxyTests(CounterpartCase):
             code = f"curl -sS --cacert tls.crt --data paid {scheme}://api.example.com"
             run = ana.json("/api/exec", {"language": "bash", "code": code, "files": {"tls.crt": self.certificate.read_text()}})
             self.assertEqual(run["output"].strip(), "paid")
+
+    def test_the_python_library_forwards_through_a_tunnel(self):
+        proxy = f"http://node:{quote(PASSWORD, safe='')}@127.0.0.1:3128"
+        node, ana, _ = self.start_node_with_users("--allow-commands")
+        # Squid allows tunnels only to port 443.
+        self.enterContext(TcpRelay(node.port, "127.0.0.2", 443))
+        for url, expected in ("http://127.0.0.2:443", "200"), (node.url, "the proxy answered 403 to CONNECT"):
+            output = self.output_of(sys.executable, "-c", FORWARD, url, ana.token, proxy, PYTHONPATH=str(ROOT / "sdk/python"))
+            self.assertIn(expected, output)

@@ -131,3 +131,36 @@ async fn script_uses_secret_without_seeing_it() {
     let (_, log) = node.wait_for_exit().await;
     assert!(!log.contains(value), "the secret was logged");
 }
+
+/// The key and the message are those of GitHub's guide "Validating webhook deliveries".
+#[tokio::test(flavor = "multi_thread")]
+async fn script_signs_only_with_an_hmac_key_and_never_sees_it() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let value = "It's a Secret to Everybody";
+    let rules = directory.path().join("rules.toml");
+    let config = format!(
+        "[secrets.HOOK]\nvalue = {value:?}\nsign = 'hmac'\n[secrets.TOKEN]\nvalue = {value:?}\nhosts = ['a.example']\n"
+    );
+    fs::write(&rules, config).expect("written");
+    let data = directory.path().join("data");
+    let mut command = program();
+    command.args(["--http-port", "0", "--config"]).arg(&rules);
+    command.arg("--directory-path").arg(&data);
+    let node = Node::spawn(command, 1).await;
+
+    let code = "import { createHash, createHmac } from 'node:crypto';
+                const sign = (key) => createHmac('sha256', key).update('Hello, World!').digest('hex');
+                const { HOOK, TOKEN } = process.env;
+                const attempts = [() => sign(HOOK), () => sign(TOKEN), () => createHash('sha256').update(HOOK)];
+                attempts.map((attempt) => { try { return attempt() } catch (error) { return error.code } })";
+    let reply = completed(&node, json!({ "code": code, "session": "s" })).await;
+    let signature = "757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17";
+    let refusal = "ERR_SECRET_PLACEHOLDER";
+    assert_eq!(reply["result"], json!([signature, refusal, refusal]));
+
+    let workers = children(node.pid()).into_iter();
+    let found = workers.filter_map(|worker| is_in_process(worker.pid, value.as_bytes()));
+    let found: Vec<bool> = found.collect();
+    assert!(found.len() > 1 && !found.contains(&true), "{found:?}");
+    assert!(!is_in_files(&data, value.as_bytes()));
+}

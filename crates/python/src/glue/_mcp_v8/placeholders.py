@@ -13,6 +13,8 @@ from .hooks import after_import
 
 # The worker searches only this much of each end.
 SEARCHED_BYTES = 4096
+# It also recognises a placeholder that is cut to this length or more.
+CUT_BYTES_MIN = 12
 
 
 def install() -> None:
@@ -42,7 +44,7 @@ def _has_placeholder(data: object) -> bool:
     if len(data) > 2 * SEARCHED_BYTES:
         data = data[:SEARCHED_BYTES] + data[-SEARCHED_BYTES:]
     for form in _patterns()[0]:  # noqa: SIM110 (a generator is slower than a short hash)
-        if form in data:
+        if form in data or (CUT_BYTES_MIN <= len(data) < len(form) and form.startswith(data)):
             return True
     return False
 

@@ -7,6 +7,8 @@ const { base64, hex, latin1 } = require("internal:buffer_text").encodings;
 
 /** Schemes put a secret at the start or the end of a message, so only this much of each end is searched. */
 const SEARCHED_BYTES = 4096;
+/** Code cuts a secret to the length of a key. A shorter start of a placeholder could be anything. */
+const CUT_BYTES_MIN = 12;
 /** An HMAC hashes its key after an exclusive or with this byte (RFC 2104). */
 const INNER_PAD = 0x36;
 
@@ -66,7 +68,8 @@ function searchedText(data) {
 }
 
 /** @param {string} text */
-const formsIn = (text) => patterns().forms.filter((form) => text.includes(form.text));
+const formsIn = (text) =>
+  patterns().forms.filter((form) => text.includes(form.text) || (text.length >= CUT_BYTES_MIN && form.text.startsWith(text)));
 
 /** @param {string} message */
 const failure = (message) => Object.assign(new Error(message), { code: "ERR_SECRET_PLACEHOLDER" });
@@ -126,6 +129,7 @@ function keyParts(text) {
   const form = formsIn(text).find(({ encoding }) => encoding !== "padded");
   if (form === undefined) return [{ bytes: Array.from(text, (byte) => byte.charCodeAt(0)) }];
   const start = text.indexOf(form.text);
+  if (start < 0) throw refusal(form.secret, "use a part of", "the operator must configure that part as the secret");
   const secret = { name: form.secret.name, encoding: form.encoding };
   return [...keyParts(text.slice(0, start)), { secret }, ...keyParts(text.slice(start + form.text.length))];
 }

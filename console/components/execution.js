@@ -3,7 +3,6 @@
 import { path } from "../lib/address.js";
 import { post, withSessionId } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
-import { plural } from "../lib/format.js";
 import { follow } from "../lib/stream.js";
 import { button } from "./actions.js";
 
@@ -94,8 +93,7 @@ export async function execute(body, { owner, signal, log, stopSlot }) {
   fill(stopSlot, button("Stop", () => post(`${base}/cancel`, undefined, { query: { owner } }), { icon: "stop", kind: "small" }));
   try {
     await follow(`${base}/events`, { query: { owner }, signal }, (name, data) => {
-      if (name === "line") log.append(data.text, data.level);
-      if (name === "gap") log.append(`… ${plural(data.dropped, "line")} dropped`, "debug");
+      log.receive(name, data);
       if (name === "end") execution = data;
     });
   } finally {

@@ -4,7 +4,7 @@ import { parsePrinted, parsePrintedTable, restoreLostValues } from "../lib/conso
 import { fill, h } from "../lib/dom.js";
 import { saveFile } from "../lib/files.js";
 import { capitalize, formatBytes, formatCount, formatDuration, plural } from "../lib/format.js";
-import { stripEscapes } from "../lib/terminal-text.js";
+import { lastStates, stripEscapes } from "../lib/terminal-text.js";
 import { button } from "./actions.js";
 import { disclosure, notice, withCode } from "./basics.js";
 import { clipped } from "./code.js";
@@ -13,6 +13,8 @@ import { dataTable, pictureView, valueTree, valueView } from "./value.js";
 
 /** A live log shows at most this many lines, so that a script that prints without end cannot freeze the page. */
 const LIVE_LINES_MAX = 2000;
+/** A live log shows only this much of the end of an unfinished line. */
+const UNFINISHED_CHARS_MAX = 1 << 20;
 /** Output with a table is cut later, because only a whole table can be parsed. */
 const TABLE_PREVIEW_LINES = 1100;
 /** The text of a result that only stands for its picture. */
@@ -39,7 +41,7 @@ function logLines(output) {
 
 /** @param {string} output */
 export function outputBlock(output) {
-  return output && clipped(stripEscapes(output), "log", logLines, output.includes("┌─") ? TABLE_PREVIEW_LINES : undefined);
+  return output && clipped(lastStates(stripEscapes(output)), "log", logLines, output.includes("┌─") ? TABLE_PREVIEW_LINES : undefined);
 }
 
 /** Console output that grows, and stays scrolled to its end unless the reader has scrolled up. */
@@ -49,13 +51,24 @@ export function liveLog() {
   /** @type {HTMLElement[]} */
   let pending = [];
   let omitted = 0;
+  /** The unfinished line: the text of its `line` events, and that of later `partial` events. */
+  let [begun, partial] = ["", ""];
+  const unfinished = h("span", "line");
+  let isScheduled = false;
+
+  /** @param {string} text @param {string} level */
+  const plainLine = (text, level) => logLine(lastStates(stripEscapes(text)), level);
 
   function flush() {
+    isScheduled = false;
     const isAtEnd = lines.scrollHeight - lines.scrollTop - lines.clientHeight < 24;
     omitted += Math.max(0, pending.length - LIVE_LINES_MAX);
+    unfinished.remove();
     lines.append(...pending.slice(-LIVE_LINES_MAX));
     pending = [];
     for (let excess = lines.childElementCount - LIVE_LINES_MAX; excess > 0; excess--, omitted++) lines.firstElementChild?.remove();
+    unfinished.textContent = lastStates(stripEscapes(begun + partial));
+    if (unfinished.textContent) lines.append(unfinished);
     omission.hidden = !omitted;
     omission.textContent = `${formatCount(omitted)} earlier lines are not shown.`;
     if (isAtEnd) lines.scrollTop = lines.scrollHeight;
@@ -63,13 +76,26 @@ export function liveLog() {
 
   return {
     element: h("div", "live-log", omission, lines),
-    /** @type {(text: string, level: string) => void} */
-    append(text, level) {
-      if (pending.push(logLine(stripEscapes(text), level)) === 1) requestAnimationFrame(flush);
+    /** Shows an event of an execution's stream. @type {(name: string, data: any) => void} */
+    receive(name, data) {
+      if (name === "gap") {
+        pending.push(plainLine(`… ${plural(data.dropped, "line")} dropped`, "debug"));
+        begun = partial = "";
+      } else if (name === "partial" && data.text !== "\n") {
+        partial = (partial + data.text).slice(-UNFINISHED_CHARS_MAX);
+      } else if (name === "line" && data.rest?.endsWith("\n") === false) {
+        [begun, partial] = [lastStates(begun + data.text).slice(-UNFINISHED_CHARS_MAX), ""];
+      } else if (name === "line" || name === "partial") {
+        pending.push(plainLine(name === "line" ? begun + data.text : begun, data.level));
+        begun = partial = "";
+      }
+      if (!isScheduled) requestAnimationFrame(flush);
+      isScheduled = true;
     },
     /** @param {string} output */
     replace(output) {
-      const all = output ? stripEscapes(output).replace(/\n$/, "").split("\n") : [];
+      begun = partial = "";
+      const all = output ? lastStates(stripEscapes(output)).replace(/\n$/, "").split("\n") : [];
       const isAtEnd = lines.scrollHeight - lines.scrollTop - lines.clientHeight < 24;
       fill(lines, all.length > 0 && logLines(all.slice(-LIVE_LINES_MAX).join("\n")));
       omitted = Math.max(0, all.length - LIVE_LINES_MAX);

@@ -6,7 +6,7 @@ import { liveLog, outcomeView } from "../components/outcome.js";
 import { address, ownerOf, path } from "../lib/address.js";
 import { post, request } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
-import { formatDuration, plural } from "../lib/format.js";
+import { formatDuration } from "../lib/format.js";
 import { follow } from "../lib/stream.js";
 
 /** @param {View} view */
@@ -30,8 +30,7 @@ export async function runView({ root, id, signal, me }) {
   show(await request(base, { signal }));
   root.append(pageHeader("Run", { parent: ["Home", address("home")], summary, actions }), h("div", "card stack", log.element, outcome));
   await follow(`${base}/events`, { signal }, (name, data) => {
-    if (name === "line") log.append(data.text, data.level);
-    if (name === "gap") log.append(`… ${plural(data.dropped, "line")} dropped`, "debug");
+    log.receive(name, data);
     if (name === "end") show(data);
   });
 }

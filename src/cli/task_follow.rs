@@ -87,7 +87,7 @@ fn print(server: &Server, text: &str) -> io::Result<()> {
     if server.json && !text.is_empty() {
         writeln!(out, "{}", serde_json::json!({ "output": text }))?;
     } else {
-        out.write_all(text.as_bytes())?;
+        out.write_progress(text)?;
     }
     out.flush()
 }

@@ -16,7 +16,7 @@ from typing import Any
 
 from pydantic_core import to_jsonable_python
 
-from .errors import ConversionError
+from .errors import ConversionError, Error
 
 # The server accepts less, so this only ends cycles.
 DEPTH_MAX = 200
@@ -29,6 +29,17 @@ ValuePath = tuple[str | int, ...]
 def encode(value: Any, name: str = "value") -> bytes:
     """Returns a value as JSON text. Errors refer to it as `name`."""
     return serialize(to_json(value, name))
+
+
+def decode(response: bytes | bytearray) -> Any:
+    """Parses the JSON of a successful response."""
+    try:
+        return json.loads(response)
+    except RecursionError:
+        raise Error(
+            "the server has completed the request, but its result is nested too deeply for Python's JSON parser; "
+            "return a flatter value, or return it as a string of JSON"
+        ) from None
 
 
 def encode_fields(fields: Mapping[str, Any]) -> bytes:

@@ -26,11 +26,14 @@ OnOutput = Callable[[str], object] | None
 
 
 class Execution:
-    def __init__(self, transport: Transport[Any], fields: Mapping[str, Any], tools: Mapping[str, Tool], on_output: OnOutput) -> None:
+    def __init__(
+        self, transport: Transport[Any], fields: Mapping[str, Any], tools: Mapping[str, Tool], on_output: OnOutput, on_text: OnOutput = None
+    ) -> None:
         self.transport = transport
         self.body = encode_fields(with_key({**fields, "tools": declarations(tools)}))
         self.tools = tools
         self.on_output = on_output
+        self.on_text = on_text
         self.id = ""
         self.path = ""
         self.cancelled_path = ""
@@ -107,6 +110,8 @@ class Execution:
 
     async def _dispatch(self, spawn: Spawn, name: str, data: Any) -> None:
         """Passes an event to the application."""
+        if name in ("line", "partial") and self.on_text and (text := data.get("rest", data["text"] + ("\n" if name == "line" else ""))):
+            await self.transport.mode.resolve(self.on_text(text))
         if name == "line" and self.on_output:
             await self.transport.mode.resolve(self.on_output(data["text"]))
         elif name == "call" and not self.has_ended:

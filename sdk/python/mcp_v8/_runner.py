@@ -31,6 +31,7 @@ class Runner(Handle[Mode]):
         *,
         tools: Tools = (),
         on_output: OnOutput = None,
+        on_text: OnOutput = None,
         check: bool = True,
         safe: bool = False,
         **options: Unpack[RunOptions],
@@ -38,17 +39,25 @@ class Runner(Handle[Mode]):
         """Runs code in `language`, by default the session's or JavaScript. With `check`, raises `RunError` unless the code completes.
 
         With `safe`, the code may run again after a node fails, and so repeat its side effects outside the session.
+        `on_output` gets each line without its newline. `on_text` gets the exact output as it is written.
         """
         fields = {"code": code, "language": self.language, **options, **self._scope}
-        return await Execution(self._transport, fields, self._tools_for(tools, options), on_output).run(check=check, safe=safe)
+        return await Execution(self._transport, fields, self._tools_for(tools, options), on_output, on_text).run(check=check, safe=safe)
 
     @operation
     async def bash(
-        self, script: str, *, on_output: OnOutput = None, check: bool = False, safe: bool = False, **options: Unpack[CommandOptions]
+        self,
+        script: str,
+        *,
+        on_output: OnOutput = None,
+        on_text: OnOutput = None,
+        check: bool = False,
+        safe: bool = False,
+        **options: Unpack[CommandOptions],
     ) -> Run:
         """Runs a shell script. With `check`, raises `RunError` unless its exit code is 0."""
         fields = {"code": script, "separate_output": True, **options, "language": "bash", **self._scope}
-        return await Execution(self._transport, fields, {}, on_output).run(check=check, safe=safe)
+        return await Execution(self._transport, fields, {}, on_output, on_text).run(check=check, safe=safe)
 
     @operation
     async def start_task(self, code: str, *, tools: Tools = (), **options: Unpack[TaskOptions]) -> Task[Mode]:

@@ -1,6 +1,7 @@
 """Passes a task's console output to the application while the task runs."""
 
 import logging
+import re
 from collections.abc import Callable
 from typing import Any
 
@@ -9,6 +10,8 @@ from ._transport import Transport
 from .errors import ApiError
 
 logger = logging.getLogger("mcp_v8")
+# A carriage return ends a state of a progress bar, unless a newline follows it.
+LINE_END = re.compile(r"\n|(?<=[^\n]\r)(?=[^\n])")
 
 
 class OutputReader:
@@ -27,7 +30,7 @@ class OutputReader:
                 return
             # After a node's failure, the log is shorter until the code has repeated its unsaved output.
             self.offset = max(self.offset, page["next_byte_offset"])
-            *lines, self._partial_line = (self._partial_line + page["data"]).split("\n")
+            *lines, self._partial_line = LINE_END.split(self._partial_line + page["data"])
             for line in lines:
                 await self._transport.mode.resolve(self._on_output(line))
             if not page["has_more"]:

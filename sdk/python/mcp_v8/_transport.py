@@ -2,7 +2,6 @@
 
 import contextlib
 import functools
-import json
 import math
 import random
 import time
@@ -13,8 +12,8 @@ from urllib.parse import quote
 
 import httpx
 
+from ._encoding import decode, encode_fields
 from ._encoding import encode as encode
-from ._encoding import encode_fields
 from ._modes import Mode, Sync, T, finish
 from ._node import LocalNode
 from ._proxies import describe_route
@@ -176,10 +175,10 @@ class Transport(Generic[Mode]):
         return await self.retry(attempt, repeatable=repeatable)
 
     async def get(self, path: str, **query: Any) -> Any:
-        return (await self.request("GET", path, query=query, headers=MODEL_REPLY, timeout=POLL_TIMEOUT)).json()
+        return decode((await self.request("GET", path, query=query, headers=MODEL_REPLY, timeout=POLL_TIMEOUT)).content)
 
     async def post(self, path: str, body: Mapping[str, Any] | bytes | None = None, **options: Any) -> Any:
-        return (await self.request("POST", path, body, **options)).json()
+        return decode((await self.request("POST", path, body, **options)).content)
 
     async def delete(self, path: str, **query: Any) -> None:
         """Deletes a resource if it exists. A retry cannot tell whether it existed before the first attempt."""
@@ -210,7 +209,7 @@ class Transport(Generic[Mode]):
                     if line.startswith(b"event:"):
                         name = line.removeprefix(b"event:").strip().decode()
                     elif line.startswith(b"data:"):
-                        yield name, json.loads(line.removeprefix(b"data:"))
+                        yield name, decode(line.removeprefix(b"data:"))
                     line.clear()
 
     async def _abandon_if_frozen(self, url: str) -> None:

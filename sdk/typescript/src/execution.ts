@@ -13,6 +13,8 @@ const START_POLL_MS = 10;
 export interface RunControls {
   /** Receives each line of output while the code runs, without its newline. */
   on_output?: (text: string) => void;
+  /** Receives the exact output as it is written, including newlines and unfinished lines. */
+  on_text?: (text: string) => void;
   /** Throw `RunError` unless the run completes. The default is true for `run`, and false for `bash`. */
   check?: boolean;
   /** The code may run again after a node fails, and so repeat its side effects outside the session. */
@@ -23,7 +25,8 @@ export interface RunControls {
 
 type RunEvent =
   | { name: "start"; data: { execution_id: string } }
-  | { name: "line"; data: { text: string } }
+  | { name: "line"; data: { text: string; rest?: string } }
+  | { name: "partial"; data: { text: string } }
   | { name: "call"; data: Call }
   | { name: "end"; data: Run }
   | { name: "error"; data: Problem };
@@ -41,9 +44,9 @@ export async function execute(transport: Transport, fields: object, tools: Tools
   let hasCalled = false;
   let isStarting = false;
 
-  function forwardOutput(text: string): void {
+  function forwardOutput(listener: RunControls["on_text"], text: string): void {
     try {
-      Promise.resolve(controls.on_output?.(text)).catch((error) => failure.abort(error));
+      Promise.resolve(listener?.(text)).catch((error) => failure.abort(error));
     } catch (error) {
       failure.abort(error);
     }
@@ -76,7 +79,9 @@ export async function execute(transport: Transport, fields: object, tools: Tools
         isStarting = false;
       }
       if (signal.aborted) continue;
-      if (name === "line") forwardOutput(data.text);
+      if (name === "partial") forwardOutput(controls.on_text, data.text);
+      if (name === "line" && data.rest !== "") forwardOutput(controls.on_text, data.rest ?? `${data.text}\n`);
+      if (name === "line") forwardOutput(controls.on_output, data.text);
       if (name === "end") outcome = data;
       if (name === "error") throw fromProblem(data);
       if (name === "call") startCall(data);

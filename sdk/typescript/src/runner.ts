@@ -32,9 +32,9 @@ export class Runner {
 
   /** Runs code in `language`, by default the session's or JavaScript. */
   run(code: string, settings: RunOptions & RunControls & WithTools = {}): Promise<RunResult> {
-    const { tools, on_output, check = true, safe, signal, ...options } = settings;
+    const { tools, on_output, on_text, check = true, safe, signal, ...options } = settings;
     const fields = { code, ...encodeOptions(options), language: options.language ?? this.language, ...this.#scope };
-    return execute(this.transport, fields, this.#toolsFor(tools, options), { on_output, check, safe, signal });
+    return execute(this.transport, fields, this.#toolsFor(tools, options), { on_output, on_text, check, safe, signal });
   }
 
   /** Runs a shell script. */

@@ -8,6 +8,8 @@ import type { Transport } from "./transport.ts";
 
 const POLL_MS_MIN = 50;
 const POLL_MS_MAX = 400;
+/** A carriage return ends a state of a progress bar, unless a newline follows it. */
+const LINE_END = /\n|(?<=[^\n]\r)(?=[^\n])/;
 
 interface Page {
   data: string;
@@ -50,7 +52,7 @@ export class OutputReader {
     const page = await this.#page(OUTPUT_PAGE_BYTES, signal);
     if (!page || page.next_byte_offset <= this.#offset) return false;
     this.#offset = page.next_byte_offset;
-    const lines = (this.#unfinishedLine + page.data).split("\n");
+    const lines = (this.#unfinishedLine + page.data).split(LINE_END);
     this.#unfinishedLine = lines.pop() ?? "";
     for (const line of lines) await this.#onLine(line);
     return page.has_more;

@@ -76,6 +76,8 @@ pub struct Transcript<W> {
     /// The start of the running call's output as it was shown, and the position after the last part.
     live: String,
     live_offset: u64,
+    /// Live output that waits for the end of its line.
+    unfinished: String,
 }
 
 impl<W: Write> Transcript<W> {
@@ -89,6 +91,7 @@ impl<W: Write> Transcript<W> {
             streamed: String::new(),
             live: String::new(),
             live_offset: 0,
+            unfinished: String::new(),
         }
     }
 
@@ -129,17 +132,31 @@ impl<W: Write> Transcript<W> {
             return Ok(());
         };
         if output.offset > self.live_offset {
+            self.unfinished.clear();
             self.remark(&format!(
                 "    … {} skipped",
                 count(output.offset - self.live_offset, "byte")
             ))?;
         }
         self.live_offset = output.offset + output.text.len() as u64;
-        let text = strip_escapes(text);
+        self.unfinished.push_str(text);
+        let pending = self.unfinished.trim_end_matches('\r');
+        let end = match pending.rfind(['\n', '\r']) {
+            _ if self.unfinished.len() > LIVE_BYTES_MAX => self.unfinished.len(),
+            Some(index) => index + 1,
+            None => return Ok(()),
+        };
+        let text: String = self.unfinished.drain(..end).collect();
+        let text = strip_escapes(&text);
         if self.live.len() < LIVE_BYTES_MAX {
             self.live.push_str(&text);
         }
         for line in text.lines() {
+            // The last state of a progress bar.
+            let line = line
+                .rsplit('\r')
+                .find(|state| !state.is_empty())
+                .unwrap_or_default();
             self.remark(&format!("    {}", self.shorten(line)))?;
         }
         Ok(())
@@ -195,6 +212,7 @@ impl<W: Write> Transcript<W> {
             AgentEventKind::ToolResult { text, is_error, .. } => {
                 let text = strip_escapes(text).into_owned();
                 let live = std::mem::take(&mut self.live);
+                self.unfinished.clear();
                 // Output that was shown live is completed, because its end matters most.
                 let is_live = std::mem::take(&mut self.live_offset) > 0;
                 let text = match text.strip_prefix(live.trim_end()) {

@@ -82,6 +82,7 @@ declare namespace Bridge {
       open(path: string, flags: number, mode: number): FileStream;
       rmdir(path: string): void;
       symlink(target: string, path: string): void;
+      write(stream: FileStream | null, bytes: Uint8Array, offset: number, length: number): number;
     };
   }
 

@@ -88,7 +88,7 @@ export function installBridge(pyodide, host) {
     /** @param {string} requestJson @param {Uint8Array} input */
     run_command(requestJson, input) {
       publish();
-      const result = runCommand(requestJson, input);
+      const result = runCommand(pyodide, requestJson, input);
       refresh();
       return result;
     },

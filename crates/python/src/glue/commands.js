@@ -27,17 +27,21 @@ export function setAlarm(pyodide, delayMs) {
 }
 
 /**
- * @param {string} requestJson the program with its arguments, and options of `spawnSync`
+ * @param {Bridge.Pyodide} pyodide
+ * @param {string} requestJson the program with its arguments, the descriptors that it inherits, and options of `spawnSync`
  * @param {Uint8Array} input
  * @returns {{ status: number, stdout: Uint8Array, stderr: Uint8Array, failure: string | undefined }}
  */
-export function runCommand(requestJson, input) {
-  const { words, ...options } = JSON.parse(requestJson);
+export function runCommand({ FS }, requestJson, input) {
+  const { words, inherited, ...options } = JSON.parse(requestJson);
+  /** @param {number} fd */
+  const streamFor = (fd) => ({ write: (/** @type {Uint8Array} */ bytes) => FS.write(FS.streams[fd], bytes, 0, bytes.length) });
+  const stdio = [0, 1, 2].map((fd) => (inherited.includes(fd) ? streamFor(fd) : "pipe"));
   const empty = new Uint8Array(0);
   try {
     const { spawnSync } = process.getBuiltinModule("node:child_process");
     // The run's memory limit bounds the output.
-    const result = spawnSync(words[0], words.slice(1), { ...options, input, maxBuffer: Infinity, killSignal: "SIGKILL" });
+    const result = spawnSync(words[0], words.slice(1), { ...options, stdio, input, maxBuffer: Infinity, killSignal: "SIGKILL" });
     return {
       status: result.status ?? -9,
       stdout: new Uint8Array(result.stdout ?? empty),

@@ -151,8 +151,15 @@ export async function loadRuntime(host) {
       stdin: () => null,
       stdout: (/** @type {string} */ line) => host.write(1, `${line}\n`),
       stderr: (/** @type {string} */ line) => host.write(2, `${line}\n`),
-      // With a constant hash seed, a replay iterates over sets in the original order.
-      env: { MPLBACKEND: "Agg", PYTHONHASHSEED: "0", MPLCONFIGDIR: `${CACHE_DIRECTORY}/matplotlib`, XDG_CACHE_HOME: CACHE_DIRECTORY },
+      env: {
+        MPLBACKEND: "Agg",
+        MPLCONFIGDIR: `${CACHE_DIRECTORY}/matplotlib`,
+        // With a constant hash seed, a replay iterates over sets in the original order.
+        PYTHONHASHSEED: "0",
+        // A buffer would reorder the two streams, and lose an unfinished line when the run is killed.
+        PYTHONUNBUFFERED: "1",
+        XDG_CACHE_HOME: CACHE_DIRECTORY,
+      },
     });
     module = pyodide._module;
     hideEvictedFrames(pyodide._module);

@@ -43,6 +43,8 @@ class Command:
     input: bytes
     merges_errors: bool
     timeout_secs: float | None
+    # The descriptors, 1 or 2, that the program shares with its caller. What it writes there is in no `Outcome`.
+    inherited: frozenset[int]
     # False once the server has refused to run a program.
     has_sandbox: bool = True
 
@@ -101,7 +103,10 @@ def run(
         input = input.encode(encoding or "utf-8", errors or "strict")
     words = _command_line(args, shell, executable)
     variables = {os.fsdecode(name): os.fsdecode(value) for name, value in (os.environ if env is None else env).items()}
-    command = Command(os.path.realpath(os.fsdecode(cwd or ".")), variables, bytes(memoryview(input)), stderr == subprocess.STDOUT, timeout)
+    directory = os.path.realpath(os.fsdecode(cwd or "."))
+    streams = (1, stdout, sys.stdout, sys.__stdout__), (2, stderr, sys.stderr, sys.__stderr__)
+    inherited = frozenset(number for number, *stream in streams if _is_inherited(*stream))
+    command = Command(directory, variables, bytes(memoryview(input)), stderr == subprocess.STDOUT, timeout, inherited)
     result = execute(words, command)
     outputs: list[Any] = [_deliver(result.stdout, stdout, sys.stdout), _deliver(result.stderr, stderr, sys.stderr)]
     if result.status is None:
@@ -133,6 +138,18 @@ def python_arguments(words: list[str], command: Command) -> list[str] | None:
 
 
 def execute(words: list[str], command: Command) -> Outcome:
+    return pass_on(_execute(words, command), command)
+
+
+def pass_on(outcome: Outcome, command: Command) -> Outcome:
+    """Writes what was collected for an inherited descriptor, so that it precedes the output of the next program."""
+    collected = {1: outcome.stdout, 2: outcome.stderr}
+    for number in sorted(command.inherited):
+        os.write(number, collected.pop(number))
+    return Outcome(outcome.status, collected.get(1, b""), collected.get(2, b""))
+
+
+def _execute(words: list[str], command: Command) -> Outcome:
     if (arguments := python_arguments(words, command)) is not None:
         from . import scripts
 
@@ -158,6 +175,7 @@ def _run_in_sandbox(words: list[str], command: Command) -> Outcome | None:
     request = {
         # Only a shared pipe preserves the order of the two streams.
         "words": ["/bin/sh", "-c", 'exec "$@" 2>&1', "sh", *words] if command.merges_errors else words,
+        "inherited": sorted(command.inherited),
         "cwd": command.directory,
         "env": dict(command.environment.items() - _interpreter_environment.items()),
         "timeout": None if command.timeout_secs is None else max(1, math.ceil(command.timeout_secs * 1000)),
@@ -199,6 +217,14 @@ def _read_input(source: Any) -> Any:
         return b""
     with _open(source, "rb") as file:
         return file.read()
+
+
+def _is_inherited(target: Any, current: Any, original: Any) -> bool:
+    """Whether a program can write to the standard descriptor itself. A replaced stream, as in `%%capture`, gets its output later."""
+    if target not in (None, current) or current is not original or original is None or original.closed:
+        return False
+    original.flush()
+    return True
 
 
 def _deliver(data: bytes, target: Any, inherited: Any) -> bytes | None:

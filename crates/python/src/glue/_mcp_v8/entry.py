@@ -5,6 +5,7 @@ import json
 import sys
 from contextlib import suppress
 from contextvars import Context
+from io import FileIO, TextIOWrapper
 from types import CoroutineType, SimpleNamespace
 from typing import Any, TextIO
 
@@ -256,7 +257,7 @@ def _flush(name: str, original: TextIO) -> TextIO:
     is_usable = _try_flush(original)
     is_current_usable = is_usable if current is original else _try_flush(current)
     if not is_usable:
-        original = open(f"/dev/{name}", "w", buffering=1, encoding="utf-8", errors="backslashreplace")  # noqa: SIM115
+        original = TextIOWrapper(FileIO(f"/dev/{name}", "w"), "utf-8", "backslashreplace", write_through=True)
         setattr(sys, f"__{name}__", original)
     if not is_current_usable:
         setattr(sys, name, original)

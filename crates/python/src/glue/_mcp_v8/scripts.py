@@ -49,7 +49,9 @@ def run(arguments: list[str], command: Command) -> Outcome:
         source, output, errors = files = [stack.enter_context(TemporaryFile(buffering=0, dir="/tmp")) for _ in STREAMS]
         source.write(command.input)
         source.seek(0)
-        descriptors = [file.fileno() for file in (source, output, output if command.merges_errors else errors)]
+        descriptors = [number if number in command.inherited else file.fileno() for number, file in enumerate(files)]
+        if command.merges_errors:
+            descriptors[2] = descriptors[1]
         state = ProcessState(command.directory, command.environment, descriptors)
         stack.callback(state.close)
         _isolate_libraries(stack)

@@ -8,7 +8,7 @@ import time
 from dataclasses import replace
 
 from . import file_utilities
-from .commands import Command, Outcome, execute, python_arguments
+from .commands import Command, Outcome, execute, pass_on, python_arguments
 
 _TOKEN = re.compile(r"""\s*?(&&|\|\||[;|\n]|2>&1|[12&]?>>?|<|(?:'[^']*'|"(?:[^"\\]|\\.)*"|\\.|[^\s;|&<>()'"\\])+)""", re.DOTALL)
 _ASSIGNMENT = re.compile(r"[A-Za-z_]\w*=")
@@ -92,14 +92,16 @@ def run(shell: str, steps: list[Step], command: Command) -> Outcome:
         if tokens[0] == "cd":
             directory = os.path.join(command.directory, _expand_pattern(tokens[1] if tokens[1:] else "~", command.directory)[0])
             last = Outcome(0, b"", b"") if os.path.isdir(directory) else Outcome(1, b"", f"cd: no directory {directory}\n".encode())
+            last = pass_on(last, command)
             command = command if last.status else replace(command, directory=os.path.realpath(directory))
         else:
             merges_errors = command.merges_errors and next_separator != "|"
             timeout_secs = end_time and end_time - time.time()
-            last = _run_step(shell, tokens, replace(command, merges_errors=merges_errors, timeout_secs=timeout_secs))
+            inherited = command.inherited - {1} if next_separator == "|" else command.inherited
+            last = _run_step(shell, tokens, replace(command, merges_errors=merges_errors, timeout_secs=timeout_secs, inherited=inherited))
             command = replace(command, input=b"")
         if command.merges_errors:
-            output += last.stderr
+            output += pass_on(Outcome(0, last.stderr, b""), command).stdout
         else:
             errors += last.stderr
     return Outcome(last.status, output + last.stdout, errors)
@@ -126,10 +128,11 @@ def _run_step(shell: str, tokens: list[str], command: Command) -> Outcome:
             command = replace(command, environment=command.environment | {name: value})
         else:
             words += _expand_pattern(token, command.directory)
-    outcome = execute(words, replace(command, merges_errors=targets[1] == targets[2]))
+    inherited = frozenset(number for number in command.inherited if targets[number] == number)
+    outcome = execute(words, replace(command, merges_errors=targets[1] == targets[2], inherited=inherited))
     contents = {targets[2]: outcome.stderr, targets[1]: outcome.stdout}
     for destination, data in contents.items():
         if isinstance(destination, tuple):
             with open(*destination) as file:
                 file.write(data)
-    return Outcome(outcome.status, contents.get(1, b""), contents.get(2, b""))
+    return pass_on(Outcome(outcome.status, contents.get(1, b""), contents.get(2, b"")), command)

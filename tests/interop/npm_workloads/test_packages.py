@@ -122,14 +122,6 @@ class PackageTests(TestCase):
         error = self.client.error(code.replace("OPTION", ""), input=self.url)
         self.assertEqual(self.result(code.replace("OPTION", re.search("`(.*?)`", error["message"])[1])), '{"id": "m"}')
 
-    def test_ignored_lock_file_is_named(self):
-        for name in "yarn.lock", "pnpm-lock.yaml", "bun.lock", "npm-shrinkwrap.json":
-            code = """fs = require("fs"); fs.writeFileSync(input, "");
-                fs.writeFileSync("package.json", '{"dependencies": {"ms": "2"}}'); require("ms")("1s")"""
-            reply = self.client.run(code, input=name)
-            self.assertEqual(reply["result"], 1000)
-            self.assertIn(name, str(reply["warnings"]))
-
     def test_nock(self):
         code = 'import nock from "%s"; nock(input).get("/").reply(200, { id: "mock" }); (await (await fetch(input)).json()).id'
         self.assertIn("nock 14", str(self.client.run(code % "nock", input=self.url)["warnings"]))

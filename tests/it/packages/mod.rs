@@ -7,6 +7,7 @@ mod faults;
 mod lock;
 mod lockfile;
 mod prepared;
+mod prescriptions;
 mod projects;
 pub mod registry;
 mod test_runner;

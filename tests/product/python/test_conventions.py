@@ -122,14 +122,14 @@ class Packages(HabitTest):
             ("-r ", "tabulate\r\n", "utf-16"),
             ("-qr ", "tabulate\n", "utf-32"),
             ("-r", "# coding: cp1252\ntabulate  # café\n", "cp1252"),
-            ("--requirement=", "--require-hashes\ntabulate==0.10.0 \\\n  --hash=sha256:00 \\\n  --hash sha256:11\n  # via a\n", "utf-8"),
-            ("-r ", "--no-binary :all:\n-r base.txt\n", "utf-8-sig"),
-            ("-r ", "${NAME} >= 0.9 ; python_version > '3' --hash=sha256:00", "utf-8"),
+            ("--requirement=", "--no-deps\ntabulate \\\n  ==0.10.0\n  # via a\n", "utf-8"),
+            ("-r ", "--only-binary :all:\n-r base.txt\n", "utf-8-sig"),
+            ("-r ", "${NAME} >= 0.9 ; python_version > '3'", "utf-8"),
         ]:
             files = {"sub/r.txt": {"base64": base64.b64encode(text.encode(encoding)).decode()}, "sub/base.txt": "tabulate"}
             reply = plain_node().client.run(f"%env NAME=tabulate\n%pip install {option}sub/r.txt\n%pip freeze", files=files)
             self.assertIn("tabulate==", reply["output"], reply)
-            self.assertEqual(["--hash" in warning for warning in reply.get("warnings", [])], [True] * ("--hash" in text), reply)
+            self.assertEqual(reply.get("warnings", []), [], reply)
 
     def test_a_runtime_directory_offers_only_its_packages(self):
         node = Node(program(), "--stateless", "--config=config.toml")

@@ -121,7 +121,8 @@ def repository_test_files() -> list[str]:
 
 
 def compatibility_problems() -> Iterator[str]:
-    files = repository_files("tests/uv.lock", "tests/harness/npm/*/package.json", "tests/*/versions.json", "*/conda_fixtures.py")
+    locks = "tests/uv.lock", "tests/harness/npm/*/package.json", "tests/*/versions.json", "tests/*/requirements.txt"
+    files = repository_files(*locks, "*/conda_fixtures.py")
     pins = "\n".join((ROOT / file).read_text() for file in files)
     for problem in compatibility.problems((ROOT / "docs/compatibility.md").read_text(), SUITES, pins):
         yield f"docs/compatibility.md: {problem}"

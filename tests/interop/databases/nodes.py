@@ -92,6 +92,6 @@ def index_server():
 def python_node(*packages):
     """Without arguments, it has the default packages."""
     node = PythonNode(packages=None, source=index_server(), name="the Python node")
-    databases = [servers.postgres(), servers.mysql(), servers.valkey(), servers.smtp()]
+    databases = [servers.postgres(), servers.mysql(), servers.mariadb(), servers.valkey(), servers.smtp()]
     node.configure(packages or None, database_config(databases, default_logins()))
     return servers.resources.enter_context(node)

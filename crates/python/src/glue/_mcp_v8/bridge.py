@@ -52,6 +52,7 @@ LIBRARY_PATCHES = {
     "socket": ("sockets", "patch_socket"),
     "sqlalchemy.dialects": ("sql_engines", "patch_dialects"),
     "sqlalchemy.dialects.postgresql.pg8000": ("sql_engines", "patch_pg8000_dialect"),
+    "sqlalchemy.engine.base": ("sql_recovery", "patch_connection"),
     "sqlalchemy.engine.create": ("sql_engines", "patch_create_engine"),
     "ssl": ("secure_sockets", "patch_ssl"),
     "tqdm.std": ("libraries", "patch_tqdm"),

@@ -22,6 +22,11 @@ EXPLICIT_MODULES = ("pyarrow",)
 METADATA_START = "# /// script"
 # The modules between an import statement and a finder.
 IMPORT_MACHINERY = ("importlib", "_frozen_importlib", "_mcp_v8", "runpy")
+# For the modules and packages of drivers that cannot work here, the URL scheme and the driver that do.
+NATIVE_DRIVERS = {
+    **dict.fromkeys(("asyncpg", "psycopg", "psycopg2"), ("postgresql", "pg8000")),
+    **dict.fromkeys(("mariadb", "MySQLdb", "mysqlclient"), ("mysql", "pymysql")),
+}
 
 
 class Package(TypedDict):
@@ -71,6 +76,18 @@ def advice() -> str:
     if patterns := ", ".join(f"{prefix}*" for prefix in json.loads(list_on_demand())["prefixes"]):
         offer += f" `%pip install NAME` installs those that match {patterns}."
     return f"{offer} The operator can add others to `packages` in the [python] table of the configuration."
+
+
+def driver_advice(name: str) -> str | None:
+    """`name` is a module or a requirement, such as `psycopg2-binary==2.9`."""
+    driver = re.split(r"\W", name, maxsplit=1)[0]
+    if driver not in NATIVE_DRIVERS:
+        return None
+    scheme, module = NATIVE_DRIVERS[driver]
+    return (
+        f"{driver} has native code, which cannot run here. Pass a plain {scheme}:// URL, without a driver's name, to "
+        f"sqlalchemy.create_engine or pandas.read_sql; the engine's raw_connection() has cursor(). Or import {module}."
+    )
 
 
 def require(name: str, index: dict[str, Package], dependents: tuple[str, ...] = ()) -> None:

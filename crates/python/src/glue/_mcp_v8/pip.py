@@ -90,6 +90,8 @@ def _install(request: Request, requirements: list[str]) -> int:
         # With hashes, pip installs everything or nothing.
         if len(requirements) > 1 and "requires_hashes" not in request.flags:
             return max(_install(request, [requirement]) for requirement in requirements)
+        if advice := packages.driver_advice(" ".join(requirements)):
+            return _fail(f"{error}\n{advice}")
         is_upgrade = "upgrades" in request.flags and any(name_of(requirement) in packages.versions for requirement in requirements)
         return _fail(f"{error}. An installed package cannot be upgraded; to keep it, omit --upgrade" if is_upgrade else str(error))
     if not request.is_quiet:

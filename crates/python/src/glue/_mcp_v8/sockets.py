@@ -35,6 +35,7 @@ class Stream:
         self.address = address
         self.handle = _mcp_v8_bridge.open_socket(hostname, address[1])
         self.unread = memoryview(b"")
+        self.write_count = 0
         self._has_ended = False
         self._has_polled = False
 
@@ -50,6 +51,9 @@ class Stream:
         """Raises the error that has ended the connection, if there is one."""
         if (failure := _mcp_v8_bridge.socket_failure(self.handle)) is not None:
             raise _to_error(Failure.parse(failure))
+
+    def has_failed(self) -> bool:
+        return _mcp_v8_bridge.socket_failure(self.handle) is not None
 
     def is_readable(self) -> bool:
         if not self.unread and not self._has_ended and (chunk := self.handle.read()) is not None:
@@ -80,6 +84,7 @@ class Stream:
     def write(self, data: Buffer, timeout: float | None) -> int:
         view = memoryview(data).cast("B")
         self._has_polled = False
+        self.write_count += 1
         outcome = self.handle.write(to_js(view))
         if outcome == "pending" and timeout != 0:
             self.wait("writable", timeout)

@@ -1,41 +1,35 @@
 """Defaults with which SQLAlchemy, and so `pandas.read_sql`, works with a plain database URL, and Django's ORM in a cell."""
 
-import re
-from collections.abc import Mapping
 from contextlib import suppress
 from functools import wraps
 from typing import Any, NoReturn
 
 # SQLAlchemy's own default drivers are written in C, and Pyodide lacks them.
 DEFAULT_DIALECTS = {
-    "postgres": "sqlalchemy.dialects.postgresql.pg8000",
-    "postgresql": "sqlalchemy.dialects.postgresql.pg8000",
-    "mysql": "sqlalchemy.dialects.mysql.pymysql",
-    "mariadb": "sqlalchemy.dialects.mysql.pymysql",
+    "postgres": ("postgres_dialect", "Dialect"),
+    "postgresql": ("postgres_dialect", "Dialect"),
+    "mysql": ("mysql_dialect", "Dialect"),
+    "mariadb": ("mysql_dialect", "MariaDbDialect"),
 }
-NAMED_PARAMETER = re.compile(r"%%|%\(([^)]+)\)s")
 
 
 def patch_dialects(module: Any) -> None:
-    for name, path in DEFAULT_DIALECTS.items():
-        module.registry.register(name, path, "dialect")
+    for name, (file, dialect) in DEFAULT_DIALECTS.items():
+        module.registry.register(name, f"{__package__}.{file}", dialect)
 
 
 def patch_pg8000_dialect(module: Any) -> None:
-    def execute(_dialect: object, cursor: Any, statement: str, parameters: object, _context: object = None) -> None:
-        """Accepts `%(name)s` as psycopg does, for which pg8000 stands in."""
-        if not isinstance(parameters, Mapping) or not parameters:
-            cursor.execute(statement, parameters)
-            return
-        values = [parameters[match[1]] for match in NAMED_PARAMETER.finditer(statement) if match[1]]
-        cursor.execute(NAMED_PARAMETER.sub(lambda match: "%s" if match[1] else match[0], statement), values)
+    def ping(_dialect: object, connection: Any) -> bool:
+        """A cursor would begin a transaction, which a switch to AUTOCOMMIT leaves open, and the pool later rolls back."""
+        connection.execute_simple(";")
+        return True
 
     def close(dialect: Any, connection: Any) -> None:
         """pg8000 fails to close a lost connection, and the pool would log that with a traceback."""
         with suppress(dialect.loaded_dbapi.InterfaceError):
             connection.close()
 
-    module.PGDialect_pg8000.do_execute = execute
+    module.PGDialect_pg8000.do_ping = ping
     module.PGDialect_pg8000.do_close = close
 
 

@@ -5,7 +5,7 @@ import os
 import re
 import sys
 from collections import deque
-from traceback import StackSummary, TracebackException, extract_tb
+from traceback import StackSummary, TracebackException, extract_tb, walk_tb
 from types import TracebackType
 
 from _mcp_v8_core import directory_hint
@@ -114,6 +114,8 @@ def _await_hint(error: BaseException, stack: StackSummary) -> str | None:
 def _import_hint(error: BaseException) -> str | None:
     # A library often raises its own ImportError for a missing optional dependency.
     for candidate in (error, error.__cause__, error.__context__) if isinstance(error, ImportError) else ():
+        if isinstance(candidate, ImportError) and (advice := packages.driver_advice(candidate.name or _raising_module(candidate))):
+            return advice
         if isinstance(candidate, ModuleNotFoundError) and candidate.name and "." not in candidate.name:
             if candidate.name in sys.stdlib_module_names:
                 return "This module of the standard library is not available in WebAssembly."
@@ -121,6 +123,11 @@ def _import_hint(error: BaseException) -> str | None:
     # pandas sometimes drops the cause, and only names the package.
     messages = [argument for argument in error.args if isinstance(argument, str)]
     return "\n".join(failure for module, failure in runs.current.import_failures.items() if any(module in text for text in messages))
+
+
+def _raising_module(error: BaseException) -> str:
+    modules = [str(frame.f_globals.get("__name__")) for frame, _ in walk_tb(error.__traceback__)]
+    return modules[-1] if modules else ""
 
 
 def _directory_hint(error: BaseException) -> str | None:

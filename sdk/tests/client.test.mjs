@@ -57,6 +57,13 @@ test("tools", async () => {
   }
 });
 
+test("live output arrives as lines and as text", async () => {
+  const [lines, texts] = [[], []];
+  const code = String.raw`for (const text of ['12', '50\n', '\r1%', '\r2%', '\n']) { process.stdout.write(text); await sleep(40) }`;
+  const run = await js.run(code, { on_output: (line) => lines.push(line), on_text: (text) => texts.push(text) });
+  equal([lines, texts.join("")], [["1250", "\r1%", "\r2%"], run.output]);
+});
+
 test("an abort cancels the run", async () => {
   const session = await js.session();
   const controller = new AbortController();

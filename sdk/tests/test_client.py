@@ -3,6 +3,8 @@
 import asyncio
 import functools
 import itertools
+import json
+import json.scanner
 import pickle
 import sqlite3
 from dataclasses import dataclass
@@ -27,6 +29,23 @@ def test_run(js):
         js.run("console.log(1); throw new RangeError('no')")
     assert pickle.loads(pickle.dumps(raised.value)).run.output == "1\n"
     assert js.run("1 +", check=False).error.code == "syntax_error"
+
+
+def test_live_output_as_lines_and_as_text(js):
+    lines, texts = [], []
+    code = r"for (const text of ['12', '50\n', '\r1%', '\r2%', '\n']) { process.stdout.write(text); await sleep(40) }"
+    run = js.run(code, on_output=lines.append, on_text=texts.append)
+    assert lines == ["1250", "\r1%", "\r2%"]
+    assert "".join(texts) == run.output == "1250\n\r1%\r2%\n"
+
+
+def test_a_result_that_is_too_deep_to_parse(monkeypatch, js):
+    # The depth at which the parser in C gives up depends on Python's version. That of the other parser is the recursion limit.
+    decoder = json.JSONDecoder()
+    monkeypatch.setattr(decoder, "scan_once", json.scanner.py_make_scanner(decoder))
+    monkeypatch.setattr(json, "_default_decoder", decoder)
+    with pytest.raises(mcp_v8.Error, match="nested too deeply"):
+        js.run("let x = 1; for (let i = 0; i < 2000; i++) x = [x]; x")
 
 
 def test_error_text_has_causes_and_fields(js):

@@ -272,6 +272,25 @@ async fn socket_carries_bytes_and_refuses_bad_requests() {
     assert_eq!(bob.get(PROCESSES).await, json!({"processes": []}));
     assert_eq!(refusal(bob.request(CONNECT)).await.1["code"], "port_closed");
 
+    // A download that the session's deletion cuts short is not complete, although the server's socket closes normally.
+    start_server(&bob).await;
+    let mut socket = open(&bob, b"f").await;
+    socket
+        .send(Message::binary(Vec::new()))
+        .await
+        .expect("a write");
+    socket.next().await.expect("a message").expect("a read");
+    bob.succeeds("DELETE /api/sessions/app", Value::Null).await;
+    let frame = loop {
+        let message = timeout(PATIENCE, socket.next()).await;
+        match message.expect("TIMEOUT waiting for a message") {
+            Some(Ok(Message::Close(frame))) => break frame.expect("a code"),
+            Some(Ok(_)) => {}
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!(u16::from(frame.code), 1011, "{}", frame.reason);
+
     let mut socket = open_echo(&alice).await;
     server.node.signal(Signal::TERM);
     assert_eq!(read_close(&mut socket).await.0, 1001);

@@ -13,7 +13,7 @@ import { tokenize } from "../../../console/lib/highlight.js";
 import { parseJson } from "../../../console/lib/json.js";
 import { alternativeNodes } from "../../../console/lib/nodes.js";
 import { EventParser } from "../../../console/lib/stream.js";
-import { stripEscapes } from "../../../console/lib/terminal-text.js";
+import { lastStates, stripEscapes } from "../../../console/lib/terminal-text.js";
 import { describeVariable } from "../../../console/lib/variables.js";
 
 const CASES = 500;
@@ -174,4 +174,8 @@ test("a page offers only nodes that it can reach as securely as its own", () => 
   const nodes = [{ name: "own", url: "http://own.test" }, { name: "local", url: "http://127.0.0.1:1" }, { name: "remote", url: "http://remote.test" }, { name: "stdio" }];
   const offered = (page) => alternativeNodes(nodes, page).map((node) => node.name);
   assert.deepEqual(["http://localhost", "http://own.test", "https://own.test"].map(offered), [["local", "remote"], ["remote"], []]);
+});
+
+test("a progress bar shows its last state", () => {
+  assert.equal(lastStates("a\r\n[ERROR] \r1%\r2%\n3%\r4%\r"), "a\r\n[ERROR] 2%\n4%\r");
 });

@@ -7,7 +7,7 @@ const {
   StringPrototypeRepeat, StringPrototypeSlice, SymbolIterator, SymbolToStringTag, define,
   defineGlobal, iterate, list,
 } = internal.primordials;
-const { TEXT_CHARS_MAX, callCharsMax, cutText, hasSeparateStreams, indentLines, isSurrogateHigh } = internal.text;
+const { CALL_CHARS_MAX, TEXT_CHARS_MAX, cutText, hasSeparateStreams, indentLines, isSurrogateHigh } = internal.text;
 const { LEFT, errorStackOf, format, inspect, tableText } = internal;
 const { nowMs, print, shared } = host;
 
@@ -22,9 +22,10 @@ let muted = false;
 const counts = new Map();
 const starts = new Map();
 
-// Keeps a long text below the size limit of a frame. A chunk belongs to one of the two streams.
+// Keeps a long text below the size limit of a frame. A node of the previous release takes a chunk of any other level
+// than `error` for standard output.
 const printInChunks = (level, text) => {
-  const stream = level < LEVEL.warn ? LEVEL.log : LEVEL.error;
+  const stream = level === LEVEL.warn && hasSeparateStreams() ? LEVEL.error : level;
   for (let start = 0, end = 0; start < text.length; start = end) {
     end = start + TEXT_CHARS_MAX;
     if (isSurrogateHigh(StringPrototypeCharCodeAt(text, end - 1))) end++;
@@ -34,8 +35,8 @@ const printInChunks = (level, text) => {
 
 const write = (level, text) => {
   if (muted) return;
-  const indented = margin === "" ? text : cutText(margin + indentLines(text, margin), callCharsMax());
-  if (indented.length > TEXT_CHARS_MAX && hasSeparateStreams()) printInChunks(level, `${indented}\n`);
+  const indented = margin === "" ? text : cutText(margin + indentLines(text, margin), CALL_CHARS_MAX);
+  if (indented.length > TEXT_CHARS_MAX) printInChunks(level, `${indented}\n`);
   else print(level, indented);
 };
 

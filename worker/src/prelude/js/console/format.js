@@ -5,22 +5,14 @@ const {
   StringPrototypeCharCodeAt, StringPrototypeIncludes, StringPrototypeIndexOf,
   StringPrototypeSlice, StringPrototypeValueOf, list,
 } = internal.primordials;
-const { TEXT_CHARS_MAX, callCharsMax, cutText, numberText, plural } = internal.text;
+const { CALL_CHARS_MAX, cutText, numberText, plural } = internal.text;
 const { inspectInto, newInspection } = internal;
 const { typeTag } = host;
 
 // The depth that %s shows of an object.
 const SHALLOW = 0;
 
-const bare = (state, value) => {
-  if (typeof value === "string") {
-    const charsMax = callCharsMax();
-    const text = cutText(value, charsMax);
-    if (charsMax === TEXT_CHARS_MAX) state.charsLeft -= text.length;
-    return text;
-  }
-  return inspectInto(state, value);
-};
+const bare = (state, value) => (typeof value === "string" ? cutText(value, CALL_CHARS_MAX) : inspectInto(state, value));
 
 const shallow = (state, value) => {
   const inner = newInspection(SHALLOW, state.charsLeft);
@@ -46,7 +38,7 @@ const toNumber = (value) => +value;
 const toInteger = (value) => NumberParseInt(`${value}`, 10);
 const toFloat = (value) => NumberParseFloat(`${value}`);
 
-const jsonText = (value) => internal.boundedJson(value, callCharsMax()) ?? "undefined";
+const jsonText = (value) => internal.boundedJson(value, CALL_CHARS_MAX) ?? "undefined";
 
 const directive = (state, letter, value) => {
   switch (letter) {
@@ -90,9 +82,8 @@ const format = (args, from = 0) => {
   const count = args.length;
   if (count === from) return "";
   const first = args[from];
-  const charsMax = callCharsMax();
   // The common call needs no state.
-  if (count === from + 1 && typeof first === "string") return cutText(first, charsMax);
+  if (count === from + 1 && typeof first === "string") return cutText(first, CALL_CHARS_MAX);
 
   const state = newInspection();
   let text = "";
@@ -120,14 +111,14 @@ const format = (args, from = 0) => {
     }
   }
   for (let i = next; i < count; i++) {
-    if (state.charsLeft < 0 || text.length > charsMax) {
+    if (state.charsLeft < 0 || text.length > CALL_CHARS_MAX) {
       text += ` ... ${plural(count - i, "argument")}`;
       break;
     }
     const shown = bare(freshLine(state), args[i]);
     text += i === from ? shown : ` ${shown}`;
   }
-  return cutText(text, charsMax);
+  return cutText(text, CALL_CHARS_MAX);
 };
 
 internal.format = format;

@@ -8,10 +8,10 @@ const {
   StringPrototypeSlice, StringPrototypeToUpperCase, list,
 } = internal.primordials;
 
-// The most characters that one console call or one rendered value gives.
+// The most characters that one rendered value gives.
 const TEXT_CHARS_MAX = 1 << 20;
-// The same for the strings of a call in a run with separate streams, which are exact. The node limits those itself.
-const EXACT_TEXT_CHARS_MAX = 1 << 28;
+// The same for a console call, whose strings are exact. The node limits the output itself.
+const CALL_CHARS_MAX = 1 << 28;
 // The most characters of one string inside a container.
 const NESTED_STRING_CHARS_MAX = 10_000;
 // The columns that a line should keep to.
@@ -238,9 +238,6 @@ const cutText = (text, max = TEXT_CHARS_MAX) => {
 
 const hasSeparateStreams = () => internal.features?.().separate_output === true;
 
-// The most characters that a console call of this run gives.
-const callCharsMax = () => (hasSeparateStreams() ? EXACT_TEXT_CHARS_MAX : TEXT_CHARS_MAX);
-
 const utf8BytesAt = (text, index) => {
   const unit = StringPrototypeCharCodeAt(text, index);
   if (unit < 0x80) return 1;
@@ -294,7 +291,7 @@ const cutMiddle = (text, bytesMax, hiddenChars = 0) => {
 
 internal.text = {
   __proto__: null, TEXT_CHARS_MAX, NESTED_STRING_CHARS_MAX, LINE_COLUMNS, columnsOf, cutMiddle,
-  callCharsMax, hasSeparateStreams, isSurrogateHigh,
+  CALL_CHARS_MAX, hasSeparateStreams, isSurrogateHigh,
   cutText, indentLines, isIdentifier, join, layOut, numberText, plural, pluralEntries, quote,
   unitsOfHead,
 };

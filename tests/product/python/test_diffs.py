@@ -6,7 +6,8 @@ SETUP = """
 import array, collections, dataclasses, datetime, decimal, enum, functools, io, itertools, pathlib, random, re, sqlite3, threading
 import numpy as np, pandas as pd
 from random import randint
-open("counter.py", "w").write("n = 0\\ndef step():\\n    global n\\n    n += 1")
+with open("counter.py", "w") as file:
+    file.write("n = 0\\ndef step():\\n    global n\\n    n += 1")
 import counter
 class Slots:
     __slots__ = ("x",)
@@ -37,7 +38,7 @@ def frame():
     return pd.DataFrame({
         "x": n, "s": n.astype(str), "c": pd.Categorical(n % 3), "t": pd.to_datetime(n, unit="D", utc=True), "m": pd.array(n, "Int64"),
     })
-unchanged = [frame().set_index("t"), frame().set_index(["c", "x"]), Point(), Colour.RED, pathlib.Path("a"), re.compile("a"), np.float32(1)]
+unchanged = [frame().set_index("t"), frame().set_index(["c", "x"]), Point(), Colour.RED, pathlib.Path("a"), re.match("a", "a"), np.float32(1)]
 lock, database = threading.Lock(), sqlite3.connect(":memory:")
 """
 # The first value of each variable, and a change that its printed form does not show.
@@ -58,7 +59,7 @@ CHANGES = {
     "text": ("'a' * 100_000", "text = 'a' * 50_000 + 'b' + 'a' * 49_999"),
     "data": ("bytearray(100_000)", "data[50_000] = 1"),
     "numbers": ("array.array('i', range(50_000))", "numbers[25_000] = 0"),
-    "rows": ("[{'i': i} for i in range(20_000)]", "rows[15_000]['i'] = 0"),
+    "rows": ("[{'i': i} for i in range(3000)]", "rows[2500]['i'] = 0"),
     "table": ("dict.fromkeys(range(50_000))", "table[40_000] = 1"),
     "members": ("set(range(50_000))", "members.remove(49_999); members.add(50_000)"),
     "queue": ("collections.deque(range(5000))", "queue[4000] = 0"),

@@ -4,8 +4,11 @@ An object of a library counts with the state that it would give to `pickle`, whi
 only in forks that are discarded.
 """
 
+import copyreg
 import gc
+import io
 import marshal
+import re
 import sys
 import types
 from _blake2 import blake2b
@@ -185,7 +188,7 @@ class _Walk:
 
     def _parts(self, value: Any) -> Iterable[object]:
         kind = type(value)
-        if kind is types.ModuleType:
+        if issubclass(kind, types.ModuleType):
             variables = vars(value).items() if _is_users(value) and value is not _main else ()
             return value.__name__, *chain.from_iterable(item for item in variables if item[0] not in MODULE_ATTRIBUTES)
         if issubclass(kind, type):
@@ -205,6 +208,8 @@ class _Walk:
             referents = [item for item in gc.get_referents(value) if type(item) is not types.FrameType]
             frame = getattr(value, _FRAMES[kind])
             return (frame.f_lasti, *referents) if frame else ()
+        if kind is types.GetSetDescriptorType:
+            return (value.__qualname__,)
         if kind in _WRAPPERS:
             return gc.get_referents(value)
         return self._instance_parts(value)
@@ -213,6 +218,11 @@ class _Walk:
         kind = type(value)
         if all(map(_is_users_class, kind.__mro__[:-1])):
             return ()
+        if kind is re.Match:
+            return value.re, value.string, value.regs
+        # Every `with open(...) as file` leaves such a variable.
+        if issubclass(kind, io.IOBase) and value.closed:
+            return (getattr(value, "name", None),)
         # pandas rearranges the blocks and fills the caches of a frame that is only read.
         if issubclass(kind, _library_class("pandas", "DataFrame")):
             self._spend(32 * len(value.columns))
@@ -221,7 +231,8 @@ class _Walk:
             return value.name, value.index, value.attrs, _pandas_values(value)
         if issubclass(kind, _library_class("pandas.api.extensions", "ExtensionArray")) and kind.__dictoffset__:
             vars(value).pop("_cache", None)
-        reduced = value.__reduce_ex__(PICKLE_PROTOCOL)
+        reduce = copyreg.dispatch_table.get(kind)
+        reduced = reduce(value) if reduce else value.__reduce_ex__(PICKLE_PROTOCOL)
         if isinstance(reduced, str):
             # Pickle would store only the name, as for a function with `functools.cache`.
             return reduced, *(() if _is_exported(getattr(value, "__module__", None), reduced, value) else gc.get_referents(value))

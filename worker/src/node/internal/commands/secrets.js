@@ -7,7 +7,7 @@ const explanation = (name) =>
 /** Whether a script expands a variable, and neither sets nor tests it. @param {string} script @param {string} name */
 const reliesOn = (script, name) =>
   new RegExp(`\\$(${name}\\b|\\{${name}\\})`).test(script) &&
-  !new RegExp(`(?<![\\w{$-])${name}\\b(?!:)|-[nz] "?\\$\\{?${name}\\b|\\b(source|eval)\\s|(^|[;&|{\\s])\\.\\s`).test(script);
+  !new RegExp(`(?<![\\w{$-])${name}\\b(?!:)|-[nz] "?\\$\\{?${name}\\b|\\b(source|eval)\\s|(^|[;&|{\\n]|\\b(then|do|else) )\\s*\\.\\s`).test(script);
 
 /**
  * Returns the environment of a program without the variables of secrets. Throws if the program needs a secret.

@@ -102,10 +102,10 @@ async fn check_done(done: Done) {
     workspace.supply_pack(Pack::new(PACK_CONTENTS, PackEncoding::Plain));
     let mut warnings = Vec::new();
     let delivered = workspace
-        .deliver(&done, RESULT_BYTES_MAX as u64, &mut warnings)
+        .deliver(&done, RESULT_BYTES_MAX as u64, false, &mut warnings)
         .await;
     let mut reply = fuzzing::reply(Outcome::Done(done), RESULT_BYTES_MAX as u64, is_script);
-    reply.delivered = delivered.unwrap_or_default();
+    reply.delivered = delivered.unwrap_or_default().attachments;
     if let Some(delivered) = &reply.delivered {
         for path in delivered
             .files

@@ -70,9 +70,10 @@ impl UndeliveredFile {
 
 /// What a finished run returns.
 #[derive(Default)]
-pub(crate) struct Delivery {
+pub struct Delivery {
+    /// The files and images, if there are any.
     pub attachments: Option<Arc<RunAttachments>>,
-    pub undelivered: Vec<UndeliveredFile>,
+    pub(crate) undelivered: Vec<UndeliveredFile>,
 }
 
 impl Workspace {
@@ -80,7 +81,7 @@ impl Workspace {
     ///
     /// # Errors
     /// Fails if the worker rejected the request's files. The run must then not be committed.
-    pub(crate) async fn deliver(
+    pub async fn deliver(
         self: &Arc<Self>,
         done: &Done,
         bytes_max: u64,

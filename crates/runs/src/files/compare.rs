@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use base::erased::boxed;
 use common::caller::{Caller, Owner};
 use futures::TryStreamExt as _;
 use sessions::{Comparison, HeapId, Point};
@@ -99,6 +100,7 @@ impl Files {
     /// # Errors
     /// Fails if the session or a state does not exist, a heap or file cannot be read, or the wait for another diff
     /// times out.
+    #[boxed]
     pub async fn diff(
         &self,
         caller: &Caller,

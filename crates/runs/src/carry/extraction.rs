@@ -1,7 +1,7 @@
 //! Runs scripts in forks of the old heap. A fork is discarded, and can only read and write its own files.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use base::erased::boxed;
@@ -9,9 +9,10 @@ use common::caller::{Owner, Role};
 use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use sessions::{HeapId, Sessions, language_of};
+use sessions::{HeapId, HeapInspection, Sessions, language_of};
 use supervisor::{
-    BlockingResult, ConsoleLine, Language, Outcome, RunAction, RunHost, RunRequest, SchedulingClass,
+    BlockingResult, ConsoleLine, Language, Outcome, RunAction, RunHost, RunLimits, RunRequest,
+    SchedulingClass,
 };
 use worker_protocol::{BlockingCall, Done, Packing, RunFileSettings, Topic};
 
@@ -23,8 +24,10 @@ use crate::executions::Executions;
 use crate::run::Status;
 use crate::workspace::{FileLookup, FilePath, FileQuery, Workspace, Workspaces};
 
-/// The script gets the code of the latest runs, within these limits, to find out where functions were defined.
+/// The node reads the code of the latest runs, within these limits, to find out where functions were defined.
 const HISTORY_RUNS_MAX: usize = 5000;
+const HISTORY_READ_BYTES_MAX: usize = 64 << 20;
+/// The script gets this much of that code. The longest runs are left out, because they are mostly data.
 const HISTORY_BYTES_MAX: usize = 4 << 20;
 /// A worker lists at most this many variables of each kind.
 const VARIABLES_MAX: usize = 10_000;
@@ -32,6 +35,9 @@ const VARIABLES_MAX: usize = 10_000;
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
 /// A listing has the contents that are in the worker's memory, in base64.
 const RESULT_BYTES_MAX: u64 = 64 << 20;
+
+/// The latest engine whose built-ins were described, and that description. Sessions leave one engine at a time.
+static BASELINE: Mutex<Option<(Vec<u8>, String)>> = Mutex::new(None);
 
 /// A script's result, and the file that it has written.
 pub(super) struct Extraction<T> {
@@ -118,6 +124,7 @@ impl<'a> Extractor<'a> {
             "names": self.javascript_names(&python_names).await?,
             "history": history,
             "isHistoryComplete": is_history_complete,
+            "baseline": self.baseline().await?,
         }));
         let mut found: Extraction<JavaScriptValues> = self
             .run(Language::JavaScript, code, &[scripts::path("javascript")])
@@ -133,6 +140,33 @@ impl<'a> Extractor<'a> {
             found.values.package_packs.insert(*pack);
         }
         Ok(found)
+    }
+
+    /// Describes the built-ins of the old engine, as they are before any code has changed them.
+    #[boxed]
+    async fn baseline(&self) -> Result<String, Error> {
+        let engine = self.sessions.commit_at(self.heap).await?.engine_id;
+        let cached = BASELINE
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
+        if let Some((_, baseline)) = cached.filter(|(described, _)| *described == engine) {
+            return Ok(baseline);
+        }
+        let inspection = HeapInspection {
+            code: scripts::survey_javascript(),
+            input_json: "null".to_owned(),
+            limits: self.limits(),
+        };
+        let done = self
+            .sessions
+            .inspect_at(self.owner, Some(&engine[..]), None, inspection, None)
+            .await?;
+        let baseline: String =
+            serde_json::from_str(done.result_json.as_deref().unwrap_or_default())
+                .map_err(|_| Error::Malformed(Stage::Reading))?;
+        *BASELINE.lock().unwrap_or_else(PoisonError::into_inner) = Some((engine, baseline.clone()));
+        Ok(baseline)
     }
 
     /// Only the worker can list `let`, `const` and `class` declarations, and its list includes Python's variables.
@@ -166,7 +200,21 @@ impl<'a> Extractor<'a> {
     }
 
     /// Returns the code of the heap's JavaScript runs, and whether that is all of it.
-    async fn history(&self) -> Result<(BTreeSet<String>, bool), Error> {
+    async fn history(&self) -> Result<(Vec<String>, bool), Error> {
+        let (runs, is_complete) = self.read_history().await?;
+        let count = runs.len();
+        let mut history = Vec::from_iter(runs);
+        history.sort_by_key(String::len);
+        let mut bytes = 0;
+        history.retain(|code| {
+            bytes += code.len();
+            bytes <= HISTORY_BYTES_MAX
+        });
+        let is_complete = is_complete && history.len() == count;
+        Ok((history, is_complete))
+    }
+
+    async fn read_history(&self) -> Result<(BTreeSet<String>, bool), Error> {
         let mut history = BTreeSet::new();
         let mut bytes = 0;
         let mut next = Some(self.heap);
@@ -181,7 +229,7 @@ impl<'a> Extractor<'a> {
             ) {
                 let (code, _, _) = self.sessions.run_of(heap).await?;
                 bytes += code.len();
-                if bytes > HISTORY_BYTES_MAX {
+                if bytes > HISTORY_READ_BYTES_MAX {
                     break;
                 }
                 history.insert(code);
@@ -244,15 +292,19 @@ impl<'a> Extractor<'a> {
         workspace
     }
 
-    fn request(&self, language: Language, code: String) -> RunRequest {
+    fn limits(&self) -> RunLimits {
         let mut limits = self.executions.runs().largest_limits();
         limits.result_bytes_max = RESULT_BYTES_MAX;
         limits.timeout = limits.timeout.min(SCRIPT_TIMEOUT);
+        limits
+    }
+
+    fn request(&self, language: Language, code: String) -> RunRequest {
         RunRequest {
             code,
             language,
             input_json: None,
-            limits,
+            limits: self.limits(),
             reproducible: None,
             ask: RunAction::Run,
             secret_names: Vec::new(),

@@ -17,6 +17,7 @@ use sessions::{HeapId, SessionId};
 
 pub use self::error::Error;
 use self::extraction::{Extraction, Extractor};
+pub use self::report::with_earlier_notice;
 use self::report::{PythonExclusions, PythonValues, Report};
 use self::restoration::Restorer;
 use crate::executions::Executions;

@@ -1,5 +1,7 @@
 //! The scripts that read values in the old engine and rebuild them in the new one.
 
+use std::sync::LazyLock;
+
 use serde_json::{Value, json};
 
 use crate::workspace::FilePath;
@@ -20,6 +22,9 @@ pub(super) const RESTORE_PYTHON: &str = "\
 pub(super) const COPY_FILES: &str =
     "// Copies some of the files that the session had in its previous engine.";
 
+/// Each lookup of a global in a `node:vm` context calls an interceptor, which would dominate the loops over values.
+const LOCAL_BUILTINS: &str = "const { Array, ArrayBuffer, Boolean, Date, Function, JSON, Map, Number, Object, Reflect, Set, String, Symbol, undefined } = globalThis;";
+
 macro_rules! sources {
     ($($path:literal),*) => { [$(include_str!($path)),*] };
 }
@@ -39,19 +44,34 @@ fn bundle_javascript(modules: &[&str]) -> String {
     format!("\"use strict\";\n{body}")
 }
 
-/// The script runs in a new context, where the session has replaced no built-in. `request` is its argument.
+/// Describes the built-ins of an empty heap.
+pub(super) fn survey_javascript() -> &'static str {
+    static CODE: LazyLock<String> = LazyLock::new(|| {
+        let modules = sources!["javascript/common.js", "javascript/builtins.js"];
+        in_new_context(&modules, "survey", &Value::Null)
+    });
+    &CODE
+}
+
 pub(super) fn extract_javascript(request: &Value) -> String {
-    let body = bundle_javascript(&sources![
+    let modules = sources![
         "javascript/common.js",
         "javascript/shapes.js",
+        "javascript/builtins.js",
         "javascript/origins.js",
         "javascript/patches.js",
         "javascript/encoder.js",
         "javascript/leftovers.js",
         "javascript/extract.js"
-    ]);
+    ];
+    in_new_context(&modules, "extract", request)
+}
+
+/// Calls a function of the modules with `request`, in a context where the session has replaced no built-in.
+fn in_new_context(modules: &[&str], function: &str, request: &Value) -> String {
+    let body = bundle_javascript(modules);
     let script = json!(format!(
-        "(session, request) => {{ return (() => {{ {body}\nreturn extract(session, JSON.parse(request)); }})(); }}"
+        "(session, request) => {{ {LOCAL_BUILTINS} return (() => {{ {body}\nreturn {function}(session, JSON.parse(request)); }})(); }}"
     ));
     let request = json!(request.to_string());
     format!(
@@ -87,15 +107,21 @@ fn bundle_python(modules: &[(&str, &str)], call: &str) -> String {
 
 /// The session may have replaced any name, so the code starts from a literal.
 pub(super) fn extract_python(request: &Value) -> String {
-    let [rebuild, reducers, extract] = sources![
+    let [rebuild, settings, reducers, patches, round_trips, extract] = sources![
         "python/_move_rebuild.py",
+        "python/_move_settings.py",
         "python/_move_reducers.py",
+        "python/_move_patches.py",
+        "python/_move_round_trips.py",
         "python/_move_extract.py"
     ];
     let script = json!(bundle_python(
         &[
             ("_move_rebuild", rebuild),
+            ("_move_settings", settings),
             ("_move_reducers", reducers),
+            ("_move_patches", patches),
+            ("_move_round_trips", round_trips),
             ("_move_extract", extract),
         ],
         &format!("extract({})", json!(request.to_string())),
@@ -104,9 +130,17 @@ pub(super) fn extract_python(request: &Value) -> String {
 }
 
 pub(super) fn restore_python() -> String {
-    let [rebuild, restore] = sources!["python/_move_rebuild.py", "python/_move_restore.py"];
+    let [rebuild, settings, restore] = sources![
+        "python/_move_rebuild.py",
+        "python/_move_settings.py",
+        "python/_move_restore.py"
+    ];
     bundle_python(
-        &[("_move_rebuild", rebuild), ("_move_restore", restore)],
+        &[
+            ("_move_rebuild", rebuild),
+            ("_move_settings", settings),
+            ("_move_restore", restore),
+        ],
         "restore()",
     )
 }

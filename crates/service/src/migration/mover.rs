@@ -276,7 +276,7 @@ impl Move<'_> {
             return Err(Failure::Outdated);
         }
         let engine = sessions.current_engine().await?;
-        let notice = replacement.notice.clone();
+        let notice = carry::with_earlier_notice(&replacement.notice, &self.session.move_notice);
         let record = self.session.clone();
         sessions
             .switch_engine(self.caller, record, engine, replacement.heap, notice)

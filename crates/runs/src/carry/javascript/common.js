@@ -16,6 +16,7 @@
  * @property {"global" | "import" | "require"} loader
  * @property {string} specifier
  * @property {string[]} path
+ * @property {boolean} [isNested] Whether it is data inside an export, which the session may have changed or put there.
  */
 
 /**
@@ -31,12 +32,19 @@
  */
 
 /**
+ * A plain object's keys, or their position among the distinct lists of keys so far, and then its values.
+ * @typedef {[string[] | number, ...Encoded[]]} Row
+ */
+
+/**
  * @typedef {object} Variable
  * @property {string} name
  * @property {"const" | "let" | "var" | "property"} binding
  * @property {Property} property
- * @property {string[]} [holder] The path of the built-in or module that has the property, unless that is the global object.
- * @property {boolean} [isOptional] Whether the runtime or a package may have set it. Then its value in the new heap stays.
+ * @property {string[]} [holder] For a change to a built-in, the path of that object. It starts with `globalThis` or a module.
+ * @property {"assign" | "delete" | "on" | "once"} [action] How the change is repeated, if not by defining the property.
+ * @property {string} [mark] The mark of the changed value. A package that is imported again may repeat the change itself.
+ * @property {boolean} [isOptional] Whether a package may have set the variable. Then its value in the new heap stays.
  */
 
 /**
@@ -47,6 +55,9 @@
  * @property {[string, string][]} earlierAbsences
  * @property {string[]} history The code of the runs that may have defined the functions.
  * @property {boolean} isHistoryComplete
+ * @property {string[]} lost The names of the changes to built-ins that cannot be repeated.
+ * @property {string[]} effectImports The packages that were imported only for their effects.
+ * @property {string[]} sessionModules The session's own files that were loaded as modules.
  * @property {any} leftovers
  * @property {any} packages
  */
@@ -55,6 +66,9 @@ export const MOVE_DIRECTORY = "/tmp/.mcp-v8-move";
 export const VALUES_DIRECTORY = `${MOVE_DIRECTORY}/javascript`;
 /** On the global object's prototype: what a move leaves for the next one. */
 export const MOVE_RECORD = Symbol.for("mcp-v8.move");
+
+/** A function's mark depends on this many characters of its text. */
+const SAMPLE_CHARS = 12;
 
 export const WRITABLE = 1;
 export const ENUMERABLE = 2;
@@ -69,6 +83,24 @@ export const sourceOf = (definition) => Function.prototype.toString.call(definit
 
 /** Reads an own property without calling a getter. @param {object} holder @param {PropertyKey} key @returns {any} */
 export const ownValue = (holder, key) => Object.getOwnPropertyDescriptor(holder, key)?.value;
+
+/** @param {unknown} value */
+export const isNative = (value) => typeof value === "function" && /\{\s*\[native code\]\s*\}$/.test(sourceOf(value));
+
+/** A line that recognises a primitive or a function in another heap. @param {any} value @param {(value: unknown) => boolean} isProxy */
+export function markOf(value, isProxy) {
+  if (!isObject(value)) return `${typeof value} ${JSON.stringify(String(value))}`;
+  if (isProxy(value)) return "proxy";
+  if (typeof value !== "function") return "object";
+  const name = ownValue(value, "name");
+  const source = sourceOf(value);
+  let sample = 0;
+  for (let step = 1; step <= SAMPLE_CHARS; step++) sample = (sample * 31 + source.charCodeAt((source.length * step) / (SAMPLE_CHARS + 1))) % 99991;
+  return `function ${typeof name === "string" ? name : ""} ${source.length} ${sample}`;
+}
+
+/** How code would write a place in the built-ins. @param {string[]} path */
+export const nameOfPlace = (path) => path.join(".").replace(/^(globalThis\.|node:)/, "").replace(/\.(Symbol\(.*\))$/, "[$1]");
 
 /** The exports of a namespace that are not objects. They cannot be assigned from outside. @param {any} namespace */
 export const primitiveExports = (namespace) =>

@@ -1,6 +1,6 @@
 // Rebuilds the nodes: first an empty object for each, so that references and cycles resolve, and then their contents.
 
-/** @import { Encoded, Manifest, Origin, Property, ValueNode } from "./common.js" */
+/** @import { Encoded, Manifest, Origin, Property, Row, ValueNode } from "./common.js" */
 
 import { CONFIGURABLE, DEFAULT_FLAGS, ENUMERABLE, VALUES_DIRECTORY, WRITABLE } from "./common.js";
 import { importOptions, isObject, ownValue, primitiveExports, sourceOf } from "./common.js";
@@ -26,12 +26,18 @@ export class Decoder {
   functions = [];
   /** The specifiers of the session's files that were imported again. @type {Set<string>} */
   importedFiles = new Set();
+  /** A statement for each module that was loaded again. @type {Set<string>} */
+  imports = new Set();
   /** @type {Definer | undefined} */
   definer;
   /** @type {any[]} */
   #values = [];
   /** The nodes that need a module or another node. @type {Map<number, ValueNode>} */
   #deferred = new Map();
+  /** Each list of keys that rows have, and an object with those keys. @type {[string[], object][]} */
+  #keyLists = [];
+  /** The keys of each row that refers to a node. @type {Map<number, string[]>} */
+  #unfilledRows = new Map();
   #manifest;
   #evaluate;
   #fs = require("node:fs");
@@ -61,11 +67,19 @@ export class Decoder {
     /** Pairs of a node and one that it refers to. @type {number[]} */
     const references = [];
     for (const [position, node] of this.#nodes()) {
+      if (Array.isArray(node)) {
+        this.#createRow(position, node, references);
+        continue;
+      }
       this.#values.push(undefined);
       if (node.origin || ["function", "member", "view", "boxed"].includes(node.kind)) this.#deferred.set(position, node);
       else this.#attempt(position, () => this.#create(node));
       for (const target of positionsIn([node.prototype ?? null, ...(node.values ?? [])])) references.push(position, target);
       for (const target of node.properties?.flatMap(positionsOfProperty) ?? []) references.push(position, target);
+    }
+    for (const specifier of this.#manifest.effectImports) {
+      // What it fails to repeat is named with the other changes to built-ins.
+      await import(specifier).then(() => this.imports.add(`import ${JSON.stringify(specifier)}`), () => {});
     }
     for (const [position, node] of this.#deferred) {
       if (node.origin) await this.#resolveExport(position, node, node.origin);
@@ -75,12 +89,33 @@ export class Decoder {
     for (const position of this.#deferred.keys()) this.#resolve(position);
     this.#spreadFailures(references);
     for (const [position, node] of this.#nodes()) {
-      if (!this.failures.has(position)) this.#attempt(position, () => this.#fill(this.#values[position], node));
+      if (Array.isArray(node)) this.#fillRow(this.#values[position], this.#unfilledRows.get(position) ?? [], node);
+      else if (!this.failures.has(position)) this.#attempt(position, () => this.#fill(this.#values[position], node));
     }
     this.#spreadFailures(references);
   }
 
-  /** @returns {Generator<[number, ValueNode]>} */
+  /** @param {number} position @param {Row} row @param {number[]} references */
+  #createRow(position, row, references) {
+    if (typeof row[0] !== "number") this.#keyLists.push([row[0], Object.fromEntries(row[0].map((key) => [key, null]))]);
+    const [keys, model] = this.#keyLists[typeof row[0] === "number" ? row[0] : this.#keyLists.length - 1];
+    const value = { ...model };
+    this.#values.push(value);
+    const count = references.length;
+    for (let index = 1; index < row.length; index++) {
+      const target = positionOf(/** @type {Encoded} */ (row[index]));
+      if (target !== undefined) references.push(position, target);
+    }
+    if (references.length === count) this.#fillRow(value, keys, row);
+    else this.#unfilledRows.set(position, keys);
+  }
+
+  /** @param {any} value @param {string[]} keys @param {Row} row */
+  #fillRow(value, keys, row) {
+    for (let index = 0; index < keys.length; index++) value[keys[index]] = this.decode(/** @type {Encoded} */ (row[index + 1]));
+  }
+
+  /** @returns {Generator<[number, ValueNode | Row]>} */
   *#nodes() {
     let position = 0;
     for (let chunk = 0; chunk < this.#manifest.chunkCount; chunk++) {
@@ -180,6 +215,7 @@ export class Decoder {
     try {
       if (loader === "import") value = await import(specifier, importOptions(specifier));
       else value = loader === "require" ? require(specifier) : globalThis;
+      if (loader !== "global") this.imports.add(`${loader}(${JSON.stringify(specifier)})`);
       for (const key of path) value = value[key];
     } catch {
       value = undefined;
@@ -187,16 +223,19 @@ export class Decoder {
     const { kind, data } = node;
     const place = loader === "global" ? `\`${path.join(".")}\`` : `a part of \`${specifier}\``;
     const isCollection = ["object", "array", "map", "set"].includes(kind);
-    if (kind !== "export" && !(isCollection && value && tagOf(value).toLowerCase() === kind)) return;
+    const canHoldContents = isCollection && value && tagOf(value).toLowerCase() === kind && (node.isSealed || Object.isExtensible(value));
+    if (kind !== "export" && !canHoldContents) return;
     this.#deferred.delete(position);
     this.#values[position] = value;
     if (kind !== "export") return;
-    const { type, name, primitives, shape } = data;
+    const { type, name, source, primitives, shape } = data;
     // Engines may name their built-in functions differently.
     const isBuiltin = loader === "global" || require("node:module").isBuiltin(specifier);
     const isRenamed = name !== undefined && !isBuiltin && isObject(value) && String(ownValue(value, "name")) !== name;
     if (typeof value !== type || value === null || isRenamed) {
       this.failures.set(position, [`${place}, which is missing or fails to load`, false]);
+    } else if (source !== undefined && sourceOf(value) !== source) {
+      this.failures.set(position, [`${place}, which has been edited or replaced since its import`, false]);
     } else if (shape && !matchShape(value, shape)) {
       this.failures.set(position, [`${place}, which a plugin or a patch has changed since its import`, false]);
     } else if (primitives !== undefined && primitives !== primitiveExports(value)) {

@@ -37,6 +37,8 @@ function inertValue() {
 export class Definer {
   /** The functions whose scope the history does not show. @type {Set<Function>} */
   assumed = new Set();
+  /** The code that has defined the functions. @type {Set<string>} */
+  evaluated = new Set();
   /** @type {Map<string, Dependencies>} */
   #inHistory = new Map();
   /** The number of functions that have each text. @type {Map<string, number>} */
@@ -90,7 +92,7 @@ export class Definer {
     const lists = asExpression ?? this.#scopesOf(`({${source}\n})`, source)[0];
     if (!lists) throw new Undefinable("a function that cannot stand alone");
     const { globals, captured, traits } = merged(lists, this.#inHistory.get(source));
-    if (captured.size > 0) throw new Undefinable(`a closure over \`${[...captured][0]}\``);
+    if (captured.size > 0 && !definition.isKnownTopLevel) throw new Undefinable(`a closure over \`${[...captured][0]}\``);
     if (traits.has("static-private")) throw new Undefinable("a class with private static fields");
     // The history shows one function with this text. Another may be a closure from a module or from `eval`.
     const own = [...globals].find((name) => this.#variables.has(name));
@@ -99,7 +101,9 @@ export class Definer {
     const isAssumed = !this.#inHistory.has(source) && !definition.isKnownTopLevel && this.#assumeTopLevel(definition, globals);
 
     const directive = !isClass && (definition.isStrict ?? traits.has("strict")) ? '"use strict";' : "";
-    const value = this.#evaluate(asExpression ? `${directive}(${source}\n)` : `${directive}({${source}\n})`, globals);
+    const code = asExpression ? `${directive}(${source}\n)` : `${directive}({${source}\n})`;
+    const value = this.#evaluate(code, globals);
+    this.evaluated.add(code);
     const descriptor = asExpression ? { value } : Object.getOwnPropertyDescriptor(value, Reflect.ownKeys(value)[0]);
     const defined = descriptor?.value ?? descriptor?.get ?? descriptor?.set;
     if (isAssumed) this.assumed.add(defined);

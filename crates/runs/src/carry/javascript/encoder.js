@@ -1,11 +1,10 @@
 // Writes the objects that the variables reach as a list of nodes. It calls none of their getters or methods.
 
-/** @import { Encoded, Origin, Property, ValueNode } from "./common.js" */
+/** @import { Encoded, Origin, Property, Row, ValueNode } from "./common.js" */
 
 import { CONFIGURABLE, DEFAULT_FLAGS, ENUMERABLE, VALUES_DIRECTORY, WRITABLE } from "./common.js";
-import { isObject, ownValue, primitiveExports, sourceOf } from "./common.js";
+import { isNative, isObject, ownValue, primitiveExports, sourceOf } from "./common.js";
 import { isSessionFile } from "./origins.js";
-import { isNative } from "./patches.js";
 import { shapeOf } from "./shapes.js";
 
 const CHUNK_CHARS = 2 << 20;
@@ -19,6 +18,9 @@ const OPAQUE_KINDS = [
   ["isProxy", "a proxy"], ["isPromise", "a promise"], ["isGeneratorObject", "a generator"], ["isMapIterator", "an iterator"],
   ["isSetIterator", "an iterator"], ["isWeakMap", "a WeakMap"], ["isWeakSet", "a WeakSet"], ["isArgumentsObject", "an arguments object"],
   ["isModuleNamespaceObject", "a module that could not be found again"], ["isSharedArrayBuffer", "a SharedArrayBuffer"],
+];
+const DURATION_FIELDS = [
+  "years", "months", "weeks", "days", "hours", "minutes", "seconds", "milliseconds", "microseconds", "nanoseconds",
 ];
 const TYPED_ARRAY = Object.getPrototypeOf(Int8Array.prototype);
 
@@ -42,6 +44,9 @@ export class Encoder {
   #keys = new Map();
   /** The built-in that each prototype extends. @type {Map<object | null, string | Unfaithful>} */
   #bases = new Map([[null, "Object"]]);
+  /** The position of each list of keys that a row has had, by its JSON. @type {Map<string, number>} */
+  #keyLists = new Map();
+  #objectPrototype;
   #bytesWritten = 0;
   #databaseCount = 0;
   #realm;
@@ -57,10 +62,12 @@ export class Encoder {
     this.#realm = realm;
     this.#origins = origins;
     this.#variableValues = variableValues;
+    this.#objectPrototype = Object.getPrototypeOf(realm.run("{}"));
   }
 
   /** @param {unknown} value @returns {Encoded} */
   encode(value) {
+    if (typeof value === "string") return value;
     if (value === undefined) return ["undefined"];
     if (typeof value === "bigint") return ["bigint", String(value)];
     if (Object.is(value, -0)) return ["number", "-0"];
@@ -74,12 +81,14 @@ export class Encoder {
     return [position];
   }
 
+  /** A new symbol would not be the one that a library uses. @param {unknown} key */
+  canEncodeKey(key) {
+    return typeof key !== "symbol" || Boolean(this.#origins.get(key) || Symbol.keyFor(key)) || this.#variableValues.has(key);
+  }
+
   /** @param {string | symbol} key @param {PropertyDescriptor} descriptor @returns {Property} */
   encodeProperty(key, { value, get, set, writable, enumerable, configurable }) {
-    // A new symbol would not be the one that the object's library uses.
-    if (typeof key === "symbol" && !this.#origins.get(key) && !Symbol.keyFor(key) && !this.#variableValues.has(key)) {
-      throw new Unfaithful("an object with hidden state");
-    }
+    if (!this.canEncodeKey(key)) throw new Unfaithful("an object with hidden state");
     if (typeof value === "function" && !this.#keys.has(value)) this.#keys.set(value, key);
     const flags = (writable ? WRITABLE : 0) | (enumerable ? ENUMERABLE : 0) | (configurable ? CONFIGURABLE : 0);
     if (writable === undefined) return [this.encode(key), this.encode(get), flags, this.encode(set)];
@@ -98,15 +107,34 @@ export class Encoder {
     }
   }
 
-  /** @param {any} value @returns {ValueNode} */
+  /** @param {any} value @returns {ValueNode | Row} */
   #describeOrRefuse(value) {
     try {
-      return this.#describe(value);
+      return this.#describeRow(value) ?? this.#describe(value);
     } catch (error) {
       // A failure to write would lose values that could be carried later.
       if (/** @type {any} */ (error)?.syscall) throw error;
       return { kind: "refused", data: error instanceof Unfaithful ? error.message : "an object that cannot be read" };
     }
+  }
+
+  /** Most of a large heap is plain objects, which need few checks and share their keys. @param {any} value @returns {Row | undefined} */
+  #describeRow(value) {
+    if (typeof value !== "object" || this.#realm.types.isProxy(value) || Object.getPrototypeOf(value) !== this.#objectPrototype) return undefined;
+    if (!Object.isExtensible(value) || this.#members.has(value) || this.#origins.get(value)) return undefined;
+    const keys = Reflect.ownKeys(value);
+    /** @type {any} */
+    const row = [keys];
+    for (const key of keys) {
+      const descriptor = /** @type {PropertyDescriptor} */ (Object.getOwnPropertyDescriptor(value, key));
+      const isOrdinary = descriptor.writable && descriptor.enumerable && descriptor.configurable;
+      if (!isOrdinary || typeof key !== "string" || typeof descriptor.value === "function") return undefined;
+      row.push(this.encode(descriptor.value));
+    }
+    const text = JSON.stringify(keys);
+    row[0] = this.#keyLists.get(text) ?? keys;
+    if (row[0] === keys) this.#keyLists.set(text, this.#keyLists.size);
+    return row;
   }
 
   /** @param {any} value @returns {ValueNode} */
@@ -115,10 +143,13 @@ export class Encoder {
     if (member) return member.data.key === "prototype" ? this.#withProperties(member, value) : member;
     const { types } = this.#realm;
     const origin = this.#origins.get(value);
-    const isModuleData = origin && isSessionFile(origin) && typeof value === "object" && origin.path.at(-1) !== "prototype";
+    // A module's functions may use any of its exports.
+    if (origin && isSessionFile(origin)) this.encode(this.#origins.exportsOf(origin));
+    const isModuleData = origin && (origin.isNested || isSessionFile(origin)) && typeof value === "object" && origin.path.at(-1) !== "prototype";
     if (origin && (!isModuleData || types.isModuleNamespaceObject(value))) return this.#describeExport(value, origin);
     if (typeof value === "symbol") return { kind: "symbol", data: { description: value.description, key: Symbol.keyFor(value) } };
-    const opaque = OPAQUE_KINDS.find(([test]) => types[test](value));
+    const isCommon = !types.isProxy(value) && (Array.isArray(value) || types.isDate(value));
+    const opaque = isCommon ? undefined : OPAQUE_KINDS.find(([test]) => types[test](value));
     if (opaque) throw new Unfaithful(opaque[1]);
     if (Reflect.get(JSON, "isRawJSON")(value)) throw new Unfaithful("raw JSON");
     const node = typeof value === "function" ? this.#describeFunction(value) : this.#describeObject(value);
@@ -132,6 +163,7 @@ export class Encoder {
     /** @type {ValueNode} */
     const node = { kind: "export", origin, data: { type: typeof value } };
     if (typeof value === "function") node.data.name = String(ownValue(value, "name"));
+    if (typeof value === "function" && isSessionFile(origin)) node.data.source = sourceOf(value);
     const isBuiltin = origin.loader === "global" || this.#realm.require("node:module").isBuiltin(origin.specifier);
     if (!isBuiltin && isObject(value) && !types.isModuleNamespaceObject(value) && !types.isProxy(value)) node.data.shape = shapeOf(value);
     if (isSessionFile(origin) && types.isModuleNamespaceObject(value)) {
@@ -217,11 +249,15 @@ export class Encoder {
 
   /** Describes the built-in classes whose whole state is a text. @param {any} value @param {string} base @returns {ValueNode} */
   #describeBuiltin(value, base) {
-    const isExact = this.#origins.get(Object.getPrototypeOf(value)) !== undefined && Object.keys(value).length === 0;
+    const isExact = this.#origins.get(Object.getPrototypeOf(value))?.loader === "global" && Object.keys(value).length === 0;
     if (isExact && base === "URL") {
       this.#members.set(value.searchParams, { kind: "member", values: [this.encode(value), "searchParams"], data: { part: "read" } });
     }
     if (isExact && (base === "URL" || base === "URLSearchParams")) return { kind: "text", data: [base, value.toString()] };
+    // The text of a duration has seconds instead of its smaller units.
+    if (isExact && base === "Temporal.Duration") {
+      return { kind: "temporal", data: ["Duration", Object.fromEntries(DURATION_FIELDS.map((field) => [field, value[field]]))] };
+    }
     if (isExact && base.startsWith("Temporal.")) return { kind: "temporal", data: [base.split(".")[1], value.toString()] };
     if (isExact && base === "Headers") return { kind: "text", data: [base, Array.from(value)] };
     if (isExact && base === "TextEncoder") return { kind: "text", data: [base] };
@@ -246,8 +282,10 @@ export class Encoder {
   #baseOf(prototype) {
     let base = this.#bases.get(prototype);
     if (base !== undefined || prototype === null) return base ?? "Object";
-    const origin = this.#origins.get(prototype);
     const definition = ownValue(prototype, "constructor");
+    // If the session has replaced a built-in class, this finds it and its prototype.
+    this.#origins.get(definition);
+    const origin = this.#origins.get(prototype);
     const name = typeof definition === "function" ? ownValue(definition, "name") : undefined;
     const methods = Object.values(Object.getOwnPropertyDescriptors(prototype)).flatMap(({ value, get }) => [value, get]);
     const texts = methods.filter((method) => typeof method === "function").map(sourceOf);

@@ -6,7 +6,7 @@ import { MOVE_RECORD, VALUES_DIRECTORY, isObject, ownValue, sourceOf } from "./c
 import { Encoder } from "./encoder.js";
 import { readLeftovers, readPackages } from "./leftovers.js";
 import { OriginIndex } from "./origins.js";
-import { isInHistory, isNative, readPatches } from "./patches.js";
+import { Patches } from "./patches.js";
 
 /**
  * The session's context.
@@ -26,7 +26,10 @@ import { isInHistory, isNative, readPatches } from "./patches.js";
  * @property {string} name
  * @property {Variable["binding"]} binding
  * @property {PropertyDescriptor} descriptor
+ * @property {string | symbol} [key] For a change to a built-in, whose name is only a description.
  * @property {string[]} [holder]
+ * @property {Variable["action"]} [action]
+ * @property {string} [mark]
  * @property {boolean} [isOptional]
  */
 
@@ -79,18 +82,15 @@ function readProperty({ global }, name) {
  * Packages keep their own state in globals, such as `__zod_globalConfig`, and set it up again when they are imported.
  * @param {Binding} binding
  * @param {string[]} history
- * @param {boolean} isHistoryComplete
  */
-const belongsToPackage = ({ name, binding }, history, isHistoryComplete) =>
-  binding === "property" &&
-  (name.startsWith("__") || name === "module") &&
-  !(isHistoryComplete && history.some((code) => code.includes(`.${name}`)));
+const belongsToPackage = ({ name, binding }, history) =>
+  binding === "property" && (name.startsWith("__") || name === "module") && !history.some((code) => code.includes(`.${name}`));
 
 /**
- * @param {{ load: Realm["load"], run: Realm["run"], createRequire: (path: string) => any }} session
- * @param {{ names: string[], history: string[], isHistoryComplete: boolean }} request
+ * @param {import("./builtins.js").Entry} entry
+ * @param {{ names: string[], history: string[], isHistoryComplete: boolean, baseline: string }} request
  */
-export async function extract({ load, run, createRequire }, { names, history, isHistoryComplete }) {
+export async function extract({ load, run, createRequire }, { names, history: laterHistory, isHistoryComplete, baseline }) {
   const require = createRequire("/workspace/[move].js");
   const global = run("this");
   const record = ownValue(Object.getPrototypeOf(global), MOVE_RECORD);
@@ -100,31 +100,27 @@ export async function extract({ load, run, createRequire }, { names, history, is
   const realm = { global, run, load, require, fs, types: require("node:util").types, ByteArray, topLevelFunctions: record?.functions };
   /** @type {[string, string][]} */
   const earlierAbsences = record ? [...record.absences] : [];
+  // A move replaces the history, and records what it has evaluated and imported instead.
+  /** @type {string[]} */
+  const history = [...JSON.parse(record?.history ?? "[]"), ...laterHistory];
 
   const present = names.filter((name) => !record?.isTombstone(Object.getOwnPropertyDescriptor(global, name)));
   const lexicalNames = new Set(present.filter((name) => isLexical(realm, name)));
   const bindings = present.flatMap((name) => (lexicalNames.has(name) ? readLexical : readProperty)(realm, name));
-  for (const binding of bindings) binding.isOptional = belongsToPackage(binding, history, isHistoryComplete);
-  const ownNames = names.filter((name) => !lexicalNames.has(name));
-  const patches = readPatches(realm, history, ownNames);
+  for (const binding of bindings) binding.isOptional = belongsToPackage(binding, history);
+  const values = bindings.map(({ descriptor }) => descriptor.value);
+  const patches = new Patches(realm, JSON.parse(baseline), new Set(values));
+  patches.disarm();
   // This script serializes some arrays and objects of the session's context.
   for (const holder of [run("[]"), run("{}")]) Reflect.deleteProperty(Object.getPrototypeOf(holder), "toJSON");
-  const values = bindings.map(({ descriptor }) => descriptor.value);
   const leftovers = readLeftovers(realm);
   const packages = readPackages(realm);
 
-  const origins = new OriginIndex(realm, patches.map(({ descriptor }) => descriptor.value ?? descriptor.get));
-  origins.addGlobals(new Set(ownNames));
-  // A wrapper's original is no longer in its place, but has that place's name.
-  const replacements = [...patches, ...bindings.filter(({ binding }) => binding === "property")];
-  for (const value of values.filter((value) => typeof value === "function" && !isInHistory(value, history))) {
-    const places = replacements.filter(({ name, descriptor }) => name === ownValue(value, "name") && descriptor.value !== value);
-    if (places.length !== 1 || !(isHistoryComplete || isNative(value))) continue;
-    origins.addOriginal(value, [...(places[0].holder ?? []), places[0].name]);
-  }
+  const origins = new OriginIndex(realm, patches);
+  origins.addGlobals(new Set(names.filter((name) => !lexicalNames.has(name))));
   await origins.addModule("require", "node:sqlite");
   await origins.addImportsOf(history);
-  if (!isHistoryComplete || record) await origins.addLikelyModules(packages.asked.map(([key]) => key), values);
+  if (!isHistoryComplete || (record && !record.history)) await origins.addLikelyModules(packages.asked.map(([key]) => key), values);
 
   fs.mkdirSync(VALUES_DIRECTORY, { recursive: true });
   const encoder = new Encoder(realm, origins, new Set(values));
@@ -132,15 +128,12 @@ export async function extract({ load, run, createRequire }, { names, history, is
   for (const value of values.filter((value) => isObject(value) && !realm.types.isProxy(value))) {
     if (typeof value === "function" ? /^class\b/.test(sourceOf(value)) : "searchParams" in value) encoder.encode(value);
   }
-  const variables = [...bindings, ...patches].map(({ descriptor, ...variable }) => ({
-    ...variable, property: encoder.encodeProperty(variable.name, descriptor),
-  }));
-  for (const key of Object.getOwnPropertySymbols(global)) {
-    const name = Symbol.keyFor(key);
-    if (!name || !history.some((code) => code.includes("Symbol.for") && code.includes(name)) || name.startsWith("mcp-v8")) continue;
-    const property = encoder.encodeProperty(key, Object.getOwnPropertyDescriptor(global, key) ?? {});
-    variables.push({ name: `Symbol.for(${JSON.stringify(name)})`, binding: "property", holder: ["globalThis"], property });
-  }
+  const lost = [...patches.lost, ...leftovers.lost];
+  const variables = [...bindings, ...patches.bindings].flatMap(({ descriptor, key, ...variable }) => {
+    if (encoder.canEncodeKey(key)) return [{ ...variable, property: encoder.encodeProperty(key ?? variable.name, descriptor) }];
+    lost.push(variable.name);
+    return [];
+  });
   encoder.writeNodes();
 
   const sources = [...encoder.sources];
@@ -155,6 +148,9 @@ export async function extract({ load, run, createRequire }, { names, history, is
     earlierAbsences: earlierAbsences.filter(([name]) => !present.includes(name)),
     history: areAllFound ? definingRuns : history,
     isHistoryComplete,
+    lost,
+    effectImports: [...origins.effectImports],
+    sessionModules: [...origins.sessionModules],
     leftovers,
     packages,
   };

@@ -46,7 +46,9 @@ export function readLeftovers({ fs, require }) {
     return true;
   });
   const descriptors = Array.from({ length: DESCRIPTORS_CHECKED }, (_, index) => index + 3).filter((descriptor) => isOpen(fs, descriptor));
-  return { entries, descriptors, directory: process.cwd(), environment: Object.entries(process.env), umask: process.umask() };
+  const lost = Array.from(require("node:perf_hooks").performance.getEntries(), (/** @type {any} */ entry) => `performance.${entry.entryType}`);
+  if (process.hasUncaughtExceptionCaptureCallback()) lost.push("process.setUncaughtExceptionCaptureCallback");
+  return { entries, descriptors, lost, directory: process.cwd(), environment: Object.entries(process.env), umask: process.umask() };
 }
 
 /**

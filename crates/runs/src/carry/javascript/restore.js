@@ -2,12 +2,11 @@
 
 /** @import { Manifest, Variable } from "./common.js" */
 
-import { MOVE_DIRECTORY, MOVE_RECORD, VALUES_DIRECTORY, ownValue, walk } from "./common.js";
+import { MOVE_DIRECTORY, MOVE_RECORD, VALUES_DIRECTORY, isObject, markOf, ownValue, walk } from "./common.js";
 import { Decoder, positionsOfProperty } from "./decoder.js";
 
 /** The global through which the last run gets the values. The session's declarations cannot shadow it. */
 const HANDOVER = "move\u00b7values";
-const NAMED_FUNCTIONS_MAX = 10;
 const SESSION_DIRECTORIES = ["/workspace", "/tmp"];
 
 const fs = require("node:fs");
@@ -78,8 +77,9 @@ function finishFiles(entries, paths) {
  * Makes each use of an absent variable throw, until the session assigns or declares it.
  * @param {Map<string, string>} absences
  * @param {Function[]} functions
+ * @param {string} history The code that stands for the earlier runs in the next move, as JSON.
  */
-function placeTombstones(absences, functions) {
+function placeTombstones(absences, functions, history) {
   // The session may replace these later.
   const AbsenceError = ReferenceError;
   const { defineProperty, deleteProperty } = Reflect;
@@ -100,23 +100,50 @@ function placeTombstones(absences, functions) {
     defineProperty(holder, name, { get, set, enumerable: false, configurable: true });
   }
   const isTombstone = (/** @type {PropertyDescriptor | undefined} */ descriptor) => descriptor?.get && getters.has(descriptor.get);
-  defineProperty(prototype, MOVE_RECORD, { value: { absences, functions: new WeakSet(functions), isTombstone } });
+  defineProperty(prototype, MOVE_RECORD, { value: { absences, functions: new WeakSet(functions), history, isTombstone } });
 }
 
-/** @param {Manifest} manifest @param {Decoder} decoder @returns {string[]} */
-function remarksOn({ packages, leftovers }, { definer, functions, importedFiles }) {
-  const remarks = [];
-  const assumed = new Set(functions.filter((definition) => definer?.assumed.has(definition)).map(({ name }) => name || "(anonymous)"));
-  if (assumed.size > 0) {
-    const names = [...assumed].slice(0, NAMED_FUNCTIONS_MAX).join(", ") + (assumed.size > NAMED_FUNCTIONS_MAX ? " and others" : "");
-    remarks.push(`These functions now use the top-level variables, which is wrong only if one was a closure: ${names}`);
-  }
+/**
+ * @param {Manifest} manifest
+ * @param {Decoder} decoder
+ * @param {string[]} lost
+ * @returns {[string, string[]][]} Sentences, and the names that each applies to.
+ */
+function remarksOn({ packages, leftovers, sessionModules }, { definer }, lost) {
+  const assumed = [...(definer?.assumed ?? [])].map((definition) => ownValue(definition, "name")).map((name) => (typeof name === "string" && name) || "(anonymous)");
   const changed = packages.entries.filter((/** @type {any} */ entry) => entry.isChanged).map((/** @type {any} */ entry) => entry.id);
-  if (changed.length > 0) remarks.push(`Changes to the files of these packages are undone: ${changed.join(", ")}`);
-  const modules = [...importedFiles].filter((specifier) => !specifier.endsWith(".json"));
-  if (modules.length > 0) remarks.push(`The private variables of these modules have their initial values: ${modules.join(", ")}`);
-  if (leftovers.descriptors.length > 0) remarks.push("The files that JavaScript had open are closed");
-  return remarks;
+  const imported = packages.asked.map((/** @type {string[]} */ [, id]) => id.slice(0, id.lastIndexOf("@")));
+  return [
+    ["These changes to JavaScript's global state could not be copied, and are undone until you repeat them", lost],
+    ["These functions now use the top-level variables, which is wrong only if one was a closure", assumed],
+    ["The private state of these JavaScript modules is reset, so repeat their set-up", [...sessionModules.filter((name) => !name.endsWith(".json")), ...imported]],
+    ["Changes to the files of these packages are undone", changed],
+    ["These file descriptors are closed", leftovers.descriptors.map(String)],
+  ];
+}
+
+/** Returns the built-in at a path, if this engine has it. @param {string[]} path @returns {any} */
+function findHolder([root, ...path]) {
+  try {
+    return path.reduce((value, key) => value[key], root.startsWith("node:") ? require(root) : globalThis);
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Returns a function that repeats a change. It uses no built-in that an earlier change may have replaced.
+ * @param {any} holder
+ * @param {PropertyKey} key
+ * @param {PropertyDescriptor} descriptor
+ * @param {Variable["action"]} action
+ * @returns {() => unknown}
+ */
+function changeOf(holder, key, descriptor, action) {
+  if (action === "on" || action === "once") return holder[action].bind(holder, key, descriptor.value);
+  if (action === "assign") return Reflect.set.bind(null, holder, key, descriptor.value, holder);
+  if (action === "delete") return Reflect.deleteProperty.bind(null, holder, key);
+  return Reflect.defineProperty.bind(null, holder, key, Object.setPrototypeOf(descriptor, null));
 }
 
 /** @param {(code: string) => any} evaluate */
@@ -136,40 +163,45 @@ export async function restore(evaluate) {
   /** @type {[string, string][]} */
   const absent = hidden.map((name) => [`globalThis.${name}`, "a declaration of the same name hid it"]);
   const absences = new Map(manifest.earlierAbsences);
-  /** @type {[Variable, any, PropertyDescriptor][]} */
-  const carried = [];
+  const lost = [...manifest.lost];
+  /** @type {[Variable, unknown][]} */
+  const declared = [];
+  /** @type {(() => unknown)[]} */
+  const changes = [];
+  const { isProxy } = require("node:util").types;
   for (const variable of manifest.variables) {
-    const { name, holder: path = [], property, isOptional } = variable;
-    const holder = path[0]?.startsWith("node:") ? require(path[0]) : path.reduce(ownValue, /** @type {any} */ (globalThis));
-    if (isOptional && (name in holder || name === "module")) continue;
+    const { name, binding, holder: path, action, mark, property, isOptional } = variable;
+    const holder = path ? findHolder(path) : globalThis;
+    const key = decoder.decode(property[0]);
+    const isRepeated = isObject(holder) && mark !== undefined && Object.hasOwn(holder, key) && markOf(ownValue(holder, key), isProxy) === mark;
+    if (isRepeated || (isOptional && (name in holder || name === "module"))) continue;
     const failure = positionsOfProperty(property).map((position) => decoder.failures.get(position)).find(Boolean);
-    if (failure === undefined) {
-      carried.push([variable, holder, decoder.descriptorOf(property)]);
-    } else if (path.length > 0 || !isOptional) {
+    if (failure === undefined && isObject(holder)) {
+      if (binding === "property") changes.push(changeOf(holder, key, decoder.descriptorOf(property), action));
+      else declared.push([variable, decoder.decode(property[1])]);
+    } else if (failure === undefined || path || isOptional) {
+      lost.push(name);
+    } else {
       const reason = `it ${failure[1] ? "needs" : "is"} ${failure[0]}`;
-      absent.push([[...path, name].join("."), reason]);
-      if (path.length === 0) absences.set(name, reason);
+      absent.push([name, reason]);
+      absences.set(name, reason);
     }
   }
-  const declared = carried.filter(([{ binding }]) => binding !== "property");
-  /** @type {[object, PropertyKey, PropertyDescriptor][]} */
-  const properties = carried
-    .filter(([{ binding }]) => binding === "property")
-    .map(([{ property }, holder, descriptor]) => [holder, decoder.decode(property[0]), Object.setPrototypeOf(descriptor, null)]);
-  const remarks = remarksOn(manifest, decoder);
-  const { defineProperty, deleteProperty } = Reflect;
+  const remarks = remarksOn(manifest, decoder, lost);
+  const { deleteProperty } = Reflect;
   const global = globalThis;
-  const functions = decoder.functions.filter((definition) => !decoder.definer?.assumed.has(definition));
+  const { functions } = decoder;
+  const history = JSON.stringify([...(decoder.definer?.evaluated ?? []), ...decoder.imports]);
   const finish = () => {
     deleteProperty(global, HANDOVER);
     finishFiles(entries, paths);
     process.umask(umask);
     if (fs.existsSync(directory)) process.chdir(directory);
-    placeTombstones(absences, functions);
+    placeTombstones(absences, functions, history);
     // Last, because these may replace built-ins.
-    for (let index = 0; index < properties.length; index++) defineProperty(...properties[index]);
+    for (let index = 0; index < changes.length; index++) changes[index]();
   };
-  defineProperty(global, HANDOVER, { value: { values: declared.map(([, , { value }]) => value), finish }, configurable: true });
+  Reflect.defineProperty(global, HANDOVER, { value: { values: declared.map(([, value]) => value), finish }, configurable: true });
   const declarations = declared.map(([{ binding, name }], index) => `${binding} ${name} = ${HANDOVER}.values[${index}];\n`);
   return {
     absent,

@@ -1,20 +1,21 @@
 """Runs in a discarded fork of the old heap, and writes the session's Python values to files."""
 
 import abc
-import builtins
 import io
 import json
 import os
-import pickle
 import posix
 import site
 import sys
 import types
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import Any
 
 import _move_rebuild as rebuild
-from _move_reducers import Call, SessionPickler, UnfaithfulError
+import _move_settings as settings
+from _move_patches import Patches, libraries
+from _move_reducers import Call, Plan, SessionPickler, UnfaithfulError
+from _move_round_trips import Difference, RoundTrips
 
 INTERPRETER_NAMES = {
     "__annotate__",
@@ -30,8 +31,8 @@ INTERPRETER_NAMES = {
 }
 # JavaScript shares the first three, and the others belong to the interpreter.
 FOREIGN_DIRECTORIES = {"/workspace", "/tmp", "/mnt", "/packages", "/lib", "/usr", "/dev", "/proc", "/etc", "/bin"}
-
-DATA_TYPES = (int, float, str, bytes, list, dict, set, tuple)
+# Copying an object by its fields can reveal others that pickle themselves.
+CHECK_ROUNDS_MAX = 8
 
 # The names of all entries but variables have a space.
 Entries = dict[str, object]
@@ -59,19 +60,6 @@ def _private_files(directory: str = "/") -> Iterator[tuple[str, bytes | None]]:
             yield from _private_files(entry.path)
 
 
-def _settings() -> Entries:
-    """The state of modules that changes results most often."""
-    settings: Entries = {"setting files": list(_private_files())}
-    for generator in vars(sys.modules["_mcp_v8.randomness"])["_generators"].values():
-        if generator._is_seeded and generator._owner is getattr(sys.modules.get("random"), "_inst", None):
-            settings["setting random"] = sys.modules["random"].getstate()
-        elif generator._is_seeded and type(generator._owner).__module__.startswith("numpy."):
-            settings["setting numpy.random"] = sys.modules["numpy.random"].get_state()
-    if decimal := sys.modules.get("decimal"):
-        settings["setting decimal"] = decimal.getcontext()
-    return settings
-
-
 def _is_data(name: str, value: object) -> bool:
     is_code = isinstance(value, types.ModuleType) or callable(value) or hasattr(type(value), "__get__")
     return not is_code and not name.startswith(("__", "_abc_"))
@@ -81,20 +69,12 @@ def _module_data(modules: set[str]) -> Entries:
     """The variables and class attributes of the session's own modules, which a new import would reset."""
     entries: Entries = {}
     for module in sorted(modules):
-        for name, value in vars(sys.modules[module]).items() if rebuild.is_session_module(sys.modules.get(module)) else ():
+        for name, value in vars(sys.modules[module]).items():
             if _is_data(name, value):
                 entries[f"module {module} {name}"] = value
             elif type(value) in (type, abc.ABCMeta) and value.__module__ == module:
                 entries |= {f"module {module} {name} {key}": item for key, item in vars(value).items() if _is_data(key, item)}
     return entries
-
-
-def _added_builtins() -> Entries:
-    return {
-        f"builtin {name}": value
-        for name, value in vars(builtins).items()
-        if not name.startswith("_") and (type(value) in DATA_TYPES or getattr(value, "__module__", None) == "__main__")
-    }
 
 
 def _search_path() -> list[tuple[str, bool]]:
@@ -121,48 +101,107 @@ def _submodules(variables: Entries) -> list[str]:
     return [name for name in list(sys.modules) if name.startswith(packages) and "._" not in name]
 
 
+class _Sink(io.BytesIO):
+    def write(self, _data: Any) -> int:
+        return 0
+
+
+def _failure_of(pickler: SessionPickler, value: object) -> str | None:
+    try:
+        pickler.dump(value)
+    except (MemoryError, OSError):
+        # That says nothing about the value, so the whole move fails.
+        raise
+    except UnfaithfulError as error:
+        return f"it {'is' if error.culprit is value else 'needs'} {error}"
+    except Exception as error:
+        return f"it cannot be serialized: {str(error)[:120] or type(error).__name__}"
+    return None
+
+
 class _Writer:
     """Writes all entries with one pickler, so that they keep their shared references."""
 
     def __init__(self, exclusions: dict[str, dict[str, str]]) -> None:
         self.failures = dict(exclusions["variables"])
-        self.names: list[str] = []
-        self.modules: set[str] = set()
-        self.emptied_caches: set[str] = set()
-        self._missing_modules = exclusions["modules"]
+        # The entries with an object that its own pickling has changed in some detail.
+        self.uncertain: list[str] = []
+        # The modules that the variables need, unlike those of libraries' settings.
+        self.used_modules: set[str] = set()
         self._databases: dict[int, str] = {}
+        self.plan = Plan(exclusions["modules"], self._save_database)
+        # The objects whose copies differ. Holding them keeps their ids unique.
+        self._differences: dict[int, tuple[object, Difference]] = {}
 
-    def write(self, entries: Entries) -> None:
-        while not self._try_all(entries):
+    def write(self, entries: Entries) -> SessionPickler:
+        """Returns the pickler that has written the file."""
+        checked: dict[int, object] = {}
+        for _ in range(CHECK_ROUNDS_MAX):
+            pickler = self._write_all(entries)
+            unchecked = {key: value for key, value in pickler.self_pickled.items() if key not in checked}
+            checked |= unchecked
+            if not self._check(unchecked, entries):
+                doubtful = self._differences.keys() - self.plan.by_fields
+                break
+        else:
+            pickler = self._write_all(entries)
+            doubtful = pickler.self_pickled.keys()
+        if doubtful & pickler.self_pickled.keys():
+            self.uncertain = [name for name, value in entries.items() if self._rehearse({name: value}, doubtful).found]
+        return pickler
+
+    def _write_all(self, entries: Entries) -> SessionPickler:
+        while True:
+            with open(f"{rebuild.DIRECTORY}/values", "wb") as file:
+                pickler = SessionPickler(file, self.plan)
+                for name, value in entries.items():
+                    if not self._try(pickler, name, value):
+                        break
+                    if " " not in name:
+                        self.used_modules |= pickler.modules
+                else:
+                    return pickler
             # A failure spoils the stream. Find all that fail, so that it is not written again for each.
-            for name, value in (entries | _module_data(self.modules)).items():
-                with open(os.devnull, "wb") as file:
-                    self._try(SessionPickler(file, self._missing_modules, self._save_database), name, value)
+            pickler = SessionPickler(_Sink(), self.plan)
+            for name, value in entries.items():
+                if not self._try(pickler, name, value):
+                    pickler = SessionPickler(_Sink(), self.plan)
 
-    def _try_all(self, entries: Entries) -> bool:
-        with open(f"{rebuild.DIRECTORY}/values", "wb") as file:
-            pickler = SessionPickler(file, self._missing_modules, self._save_database)
-            self.modules = pickler.modules
-            self.emptied_caches = pickler.emptied_caches
-            if not all(self._try(pickler, name, value) for name, value in entries.items()):
-                return False
-            module_data = _module_data(self.modules)
-            self.names = [name for name in entries | module_data if name not in self.failures]
-            return all(self._try(pickler, name, value) for name, value in module_data.items())
+    def _rehearse(self, entries: Entries, watched: Container[int]) -> SessionPickler:
+        pickler = SessionPickler(_Sink(), self.plan, watched)
+        for name, value in entries.items():
+            self._try(pickler, name, value)
+        return pickler
 
-    def _try(self, pickler: pickle.Pickler, name: str, value: object) -> bool:
+    def _check(self, objects: dict[int, object], entries: Entries) -> bool:
+        """Finds another way for the objects whose copies differ. Returns whether the entries must be written again."""
+        if not objects:
+            return False
+        reducer = SessionPickler(_Sink(), self.plan)
+        trips = RoundTrips(reducer.reducer_override, reducer.is_fixed)
+        trips.check(list(objects.values()))
+        for key in self._rehearse(entries, trips.recreated).found if trips.recreated else ():
+            _, owner, attribute = trips.recreated[key]
+            trips.differences[owner] = Difference(attribute, is_detached=True)
+        self._differences |= {key: (objects[key], difference) for key, difference in trips.differences.items()}
+        # Private fields may describe the process, such as the addresses of other objects.
+        candidates = [key for key, found in trips.differences.items() if found.is_wrong or not found.attribute.startswith("_")]
+        self.plan.by_fields.update(candidates)
+        rehearsal = SessionPickler(_Sink(), self.plan)
+        for key in candidates:
+            if _failure_of(rehearsal, objects[key]) is not None:
+                rehearsal = SessionPickler(_Sink(), self.plan)
+                self.plan.by_fields.remove(key)
+                if trips.differences[key].is_wrong:
+                    self.plan.refused[key] = f"an instance of {type(objects[key]).__name__}, which its own pickling changes"
+        return any(key in self.plan.by_fields or key in self.plan.refused for key in candidates)
+
+    def _try(self, pickler: SessionPickler, name: str, value: object) -> bool:
         if name in self.failures:
             return True
-        try:
-            pickler.dump(value)
-        except (MemoryError, OSError):
-            # That says nothing about the value, so the whole move fails.
-            raise
-        except UnfaithfulError as error:
-            self.failures[name] = f"it {'is' if error.culprit is value else 'needs'} {error}"
-        except Exception as error:
-            self.failures[name] = f"it cannot be serialized: {str(error)[:120] or type(error).__name__}"
-        return name not in self.failures
+        if failure := _failure_of(pickler, value):
+            self.failures[name] = failure
+        return failure is None
 
     def _save_database(self, connection: Any) -> str:
         """A connection is not carried, but a database in memory has no other copy."""
@@ -192,13 +231,27 @@ def extract(request: str) -> str:
     # The last cell is this script.
     sources = dict(list(cells.sources.items())[:-1])
     writer = _Writer(json.loads(request))
-    writer.write(variables | _added_builtins() | _settings())
+    own_modules = {name for name, module in libraries() if rebuild.is_session_module(module)}
+    for name, module in libraries():
+        if name not in own_modules:
+            writer.plan.add_shared(name, module)
+    patches = Patches()
+    global_settings, unread = settings.read_all()
+    entries = variables | _module_data(own_modules) | {"private files": list(_private_files())} | global_settings | patches.entries
+    pickler = writer.write(entries)
+    modules = pickler.modules | (own_modules - writer.plan.missing_modules.keys())
+    stale_modules: list[str] = vars(sys.modules["_mcp_v8.session_imports"])["_stale_names"]() if "_mcp_v8.session_imports" in sys.modules else []
     manifest = {
-        "names": writer.names,
+        "names": [name for name in entries if name not in writer.failures],
         "failures": writer.failures,
+        "uncertain": writer.uncertain,
+        "lost": patches.lost + unread + sorted(own_modules - modules),
+        "marks": {name: settings.marks_of(name) for name in writer.used_modules if "._" not in f".{name}"},
+        "used_modules": sorted(writer.used_modules),
+        "stale_modules": stale_modules,
         "earlier_absences": {name: hint for name, hint in vars(cells).get("absent_variables", {}).items() if name not in variables},
-        "modules": sorted(writer.modules),
-        "emptied_caches": sorted(writer.emptied_caches),
+        "modules": sorted(modules),
+        "emptied_caches": sorted(pickler.emptied_caches),
         "submodules": _submodules(variables),
         "distributions": _distributions(),
         "sources": sources,
@@ -214,4 +267,4 @@ def extract(request: str) -> str:
     # The names that the worker lists as Python's.
     names = [name for name in vars(sys.modules["__main__"]) if not (name.startswith("__") and name.endswith("__")) and name != "input"]
     names += ["input"] if "input" in variables else []
-    return json.dumps({"names": names, "uses_scipy": any(module.startswith(("scipy", "sklearn")) for module in writer.modules)})
+    return json.dumps({"names": names, "uses_scipy": any(module.startswith(("scipy", "sklearn")) for module in modules)})

@@ -15,6 +15,9 @@ from typing import Any, NoReturn
 DIRECTORY = "/tmp/.mcp-v8-move/python"
 SESSION_DIRECTORIES = ("/workspace/", "/tmp/")
 IMMUTABLE_TYPE_FLAG = 1 << 8
+PRIMITIVE_TYPES = (type(None), bool, int, float, complex, str, bytes)
+# A larger container is a table or a cache, of which only the length is compared.
+MARKED_ITEMS_MAX = 200
 
 
 class AbsentVariable:
@@ -34,6 +37,31 @@ class AbsentVariable:
 
 def is_session_module(module: object) -> bool:
     return str(vars(module).get("__file__")).startswith(SESSION_DIRECTORIES) if isinstance(module, types.ModuleType) else False
+
+
+def attributes_of(value: object) -> dict[str, object]:
+    try:
+        return dict(object.__getattribute__(value, "__dict__"))
+    except (AttributeError, TypeError):
+        return {}
+
+
+def mark_of(value: Any, depth: int = 0) -> str:
+    """A text that recognises simple data in another heap."""
+    kind = type(value)
+    if kind in PRIMITIVE_TYPES:
+        return repr(value)[:MARKED_ITEMS_MAX]
+    if kind in (list, tuple, set, frozenset, dict):
+        if depth > 1 or len(value) > MARKED_ITEMS_MAX:
+            return f"{len(value)} items"
+        marks = [mark_of(item, depth + 1) for item in (value.items() if kind is dict else value)]
+        return ",".join(marks if kind in (list, tuple) else sorted(marks))
+    # The runtime of each engine wraps other functions.
+    return "code" if callable(value) or hasattr(kind, "__get__") else "object"
+
+
+def contents_mark(value: object) -> str:
+    return mark_of(value) + mark_of({name: item for name, item in attributes_of(value).items() if not name.startswith("_")})
 
 
 def identity(value: object) -> object:
@@ -64,6 +92,14 @@ def namespace_of(module: str) -> dict[str, Any]:
 
 def attribute_of(module: str, name: str) -> object:
     return getattr(load_module(module), name)
+
+
+def shared_object(module: str, name: str, class_name: str, mark: str | None) -> object:
+    """The session may have put the object there, and then a new import has another one."""
+    value = attribute_of(module, name)
+    if type(value).__name__ != class_name or mark not in (None, contents_mark(value)):
+        raise LookupError(f"{module}.{name} has another value after a new import")
+    return value
 
 
 def replace_attributes(instance: object, attributes: dict[str, object]) -> None:
@@ -164,11 +200,18 @@ def fill_logger(logger: Any, state: dict[str, object]) -> None:
     logger.setLevel(state["level"])
 
 
+def make_handler(owner: type) -> object:
+    """The state of a handler includes its lock, which cannot be pickled."""
+    handler: Any = object.__new__(owner)
+    sys.modules["logging"].Handler.__init__(handler)
+    return handler
+
+
 def make_type_variable(name: str, constraints: tuple[object, ...], options: dict[str, Any]) -> object:
     return vars(typing)["TypeVar"](name, *constraints, **options)
 
 
-def make_mapping_proxy(mapping: dict[object, object]) -> object:
+def make_mapping_proxy(mapping: Any) -> object:
     return types.MappingProxyType(mapping)
 
 

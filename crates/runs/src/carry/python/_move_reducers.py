@@ -4,6 +4,7 @@ import abc
 import collections
 import enum
 import functools
+import gc
 import importlib.util
 import io
 import marshal
@@ -11,7 +12,7 @@ import pickle
 import sys
 import types
 import typing
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from contextlib import suppress
 from typing import IO, Any
 
@@ -30,6 +31,12 @@ FALLBACK_MODULES = ("builtins", "types", "time", "random", "numpy.random", "asyn
 PLAIN_METACLASSES = (type, abc.ABCMeta, enum.EnumType, type(typing.Protocol), type(vars(typing)["_TypedDict"]))
 FUNCTION_FIELDS = ("__name__", "__qualname__", "__module__", "__doc__", "__defaults__", "__kwdefaults__", "__type_params__")
 IMPLIED_CLASS_FIELDS = {"__module__", "__slots__", "_abc_impl", "__annotate__", "__annotate_func__", "__annotations_cache__"}
+# The reducers here and the tests cover how these pickle themselves. All other libraries are checked.
+TRUSTED_PACKAGES = ("numpy", "pandas")
+PICKLING_METHODS = {"__reduce__", "__reduce_ex__", "__getstate__", "__setstate__", "__getnewargs__", "__getnewargs_ex__", "__new__"}
+CONTAINER_TYPES = (dict, list, set)
+# Pickle turns these into iterators over a copy of the remaining items.
+SNAPSHOT_ITERATORS = {type(iter(view)) for view in ({}, {}.values(), {}.items(), set(), collections.OrderedDict())}
 # Generated functions, such as those of a named tuple, have a small namespace of their own.
 PRIVATE_NAMESPACE_ITEMS_MAX = 8
 
@@ -71,17 +78,80 @@ def _annotations_of(definition: object) -> dict[str, object]:
         return dict(annotationlib.get_annotations(definition, format=annotationlib.Format.STRING))
 
 
+class Plan:
+    """What all attempts to write the values have in common."""
+
+    def __init__(self, missing_modules: dict[str, str], save_database: Callable[[Any], str]) -> None:
+        self.missing_modules = missing_modules
+        self.save_database = save_database
+        self.variables = {id(value) for value in vars(sys.modules["__main__"]).values()}
+        # The objects that libraries share with everyone, such as `sys.path`, each with its module and name.
+        self.shared: dict[int, tuple[object, str, str]] = {}
+        # The objects that are copied field by field, because their own pickling changes them.
+        self.by_fields: set[int] = set()
+        # Those that cannot be copied in either way, with the reasons.
+        self.refused: dict[int, str] = {}
+        self.names: dict[str, dict[int, str]] = {}
+
+    def add_shared(self, name: str, module: types.ModuleType) -> None:
+        for key, value in list(vars(module).items()):
+            kind = type(value)
+            if not (_is_stateful(kind) or (key == "SUPPRESS" and name == "argparse")):
+                continue
+            if not isinstance(key, str) or key.startswith(("__", "last_")) or name == "builtins":
+                continue
+            known = self.shared.get(id(value))
+            # A public place is more likely to exist in another version.
+            if known is None or _privacy(name, key) < _privacy(*known[1:]):
+                self.shared[id(value)] = value, name, key
+
+
+@functools.cache
+def _is_stateful(kind: type) -> bool:
+    """Whether the identity of a library's instance matters, and no other reducer keeps it."""
+    if kind is object or kind in CONTAINER_TYPES:
+        return True
+    is_handled = kind.__module__ in ("logging", "typing") or issubclass(kind, enum.Enum | types.ModuleType) or _is_own(kind)
+    return kind.__dictoffset__ != 0 and not is_handled and not any("__call__" in vars(owner) for owner in kind.__mro__)
+
+
+def _privacy(module: str, name: str) -> tuple[int, int]:
+    return f".{module}.{name}".count("._"), len(module)
+
+
 class SessionPickler(pickle.Pickler):
-    def __init__(self, file: IO[bytes], missing_modules: dict[str, str], save_database: Callable[[Any], str]) -> None:
+    def __init__(self, file: IO[bytes], plan: Plan, watched: Container[int] = ()) -> None:
         super().__init__(file, protocol=PROTOCOL)
         # The modules that loading will import.
         self.modules: set[str] = set()
         # The functions whose cached results are dropped, because the cache cannot be read.
         self.emptied_caches: set[str] = set()
-        self._missing_modules = missing_modules
-        self._save_database = save_database
-        self._names: dict[str, dict[int, str]] = {}
-        self._variables = {id(value) for value in vars(sys.modules["__main__"]).values()}
+        # The objects that have decided themselves what is written.
+        self.self_pickled: dict[int, object] = {}
+        # Those of `watched` that were written.
+        self.found: set[int] = set()
+        self._plan = plan
+        self._watched = watched
+        self._shared = plan.shared
+
+    def persistent_id(self, value: object) -> Call | None:
+        """Unlike `reducer_override`, this is called for strings, lists and dictionaries too."""
+        key = id(value)
+        if key in self._watched:
+            self.found.add(key)
+        if key not in self._shared:
+            return None
+        _, module, name = self._shared[key]
+        may_be_replaced = module != "sys" and (type(value) in CONTAINER_TYPES or key in self._plan.variables)
+        mark = rebuild.contents_mark(value) if may_be_replaced else None
+        return Call(rebuild.shared_object, self._require(module, value), name, type(value).__name__, mark)
+
+    def is_fixed(self, value: Any) -> bool:
+        """Whether loading a value finds or changes an existing object, or repeats a definition."""
+        kind = type(value)
+        if id(value) in self._shared or isinstance(value, type | types.FunctionType | types.ModuleType | enum.Enum):
+            return True
+        return kind.__module__ in (NUMPY_VIEWS, "logging") or (kind.__module__ != "builtins" and self._place_of(value) is not None)
 
     def reducer_override(self, value: Any) -> Any:
         kind = type(value)
@@ -103,7 +173,7 @@ class SessionPickler(pickle.Pickler):
         return self._reduce_instance(value)
 
     def _require(self, module: str, value: object) -> str:
-        if reason := self._missing_modules.get(module):
+        if reason := self._plan.missing_modules.get(module):
             raise UnfaithfulError(f"a part of the module {module}, which {reason}", value)
         self.modules.add(module)
         return module
@@ -113,10 +183,10 @@ class SessionPickler(pickle.Pickler):
         for module in modules:
             if module == "__main__" or module.startswith(RUNTIME_MODULES) or not isinstance(sys.modules.get(module), types.ModuleType):
                 continue
-            if module not in self._names:
+            if module not in self._plan.names:
                 # `builtins._` is the last result.
-                self._names[module] = {id(item): name for name, item in vars(sys.modules[module]).items() if name != "_"}
-            if name := self._names[module].get(id(value)):
+                self._plan.names[module] = {id(item): name for name, item in vars(sys.modules[module]).items() if name != "_"}
+            if name := self._plan.names[module].get(id(value)):
                 return self._require(module, value), name
         return None
 
@@ -131,6 +201,9 @@ class SessionPickler(pickle.Pickler):
         if isinstance(value, type):
             return _reduce_class(value)
         if isinstance(value, types.BuiltinFunctionType):
+            if isinstance(value.__self__, types.ModuleType):
+                # The session has replaced it. Patches are applied after all values are loaded.
+                return rebuild.attribute_of, (self._require(value.__self__.__name__, value), value.__name__)
             return NotImplemented
         if value.cache_info().currsize > 0:
             self.emptied_caches.add(value.__name__)
@@ -157,29 +230,46 @@ class SessionPickler(pickle.Pickler):
         if module.partition(".")[0] == "numpy" and kind.__name__ in ("ndarray", "memmap"):
             return self._reduce_array(value)
         is_session_class = rebuild.is_session_module(sys.modules.get(module))
-        if kind is object or module.startswith(RUNTIME_MODULES):
-            place = self._find(value, ("builtins", *(name for name, item in list(sys.modules.items()) if rebuild.is_session_module(item))))
-        else:
-            place = None if module == "builtins" else self._find(value, (module,))
+        place = self._place_of(value)
         if place and is_session_class and hasattr(value, "__dict__"):
             return rebuild.attribute_of, place, dict(vars(value)), None, None, rebuild.replace_attributes
         if place:
             return rebuild.attribute_of, place
         if description := self._describe_handle(value):
             raise UnfaithfulError(description, value)
-        if module == "logging" and isinstance(value, sys.modules["logging"].Logger):
-            return _reduce_logger(value)
+        if (logging := sys.modules.get("logging")) and isinstance(value, logging.Logger | logging.Handler):
+            return _reduce_logger(value) if isinstance(value, logging.Logger) else _reduce_handler(value)
         if module.partition(".")[0] == "pandas" and _shares_blocks(value):
-            return _with_attributes(value, (rebuild.identity, (value.copy(deep=True),)))
-        return _reduce_own_instance(value) or _with_attributes(value, None)
+            copy = value.copy(deep=True)
+            copy._mgr.axes = list(value._mgr.axes)
+            return _with_attributes(value, (rebuild.identity, (copy,)))
+        if reason := self._plan.refused.get(id(value)):
+            raise UnfaithfulError(reason, value)
+        is_distrusted = id(value) in self._plan.by_fields
+        if (is_distrusted or (any(map(_is_own, kind.__mro__)) and not _decides_itself(kind))) and (reduction := _reduce_by_fields(value, is_distrusted)):
+            return reduction
+        if is_distrusted:
+            raise UnfaithfulError("an object with state outside its fields", value)
+        if _pickles_itself(kind):
+            self.self_pickled[id(value)] = value
+        return _with_attributes(value, None)
+
+    def _place_of(self, value: object) -> tuple[str, str] | None:
+        module = str(type(value).__module__)
+        if type(value) is object or module.startswith(RUNTIME_MODULES):
+            own = (name for name, item in list(sys.modules.items()) if rebuild.is_session_module(item))
+            return self._find(value, ("builtins", *own))
+        return None if module == "builtins" else self._find(value, (module,))
 
     def _describe_handle(self, value: object) -> str | None:
         kind = type(value)
         sqlite = sys.modules.get("sqlite3")
         if sqlite and isinstance(value, sqlite.Connection):
-            return self._save_database(value)
+            return self._plan.save_database(value)
         if isinstance(value, types.GeneratorType | types.AsyncGeneratorType | types.CoroutineType):
             return "a generator or coroutine"
+        if kind in SNAPSHOT_ITERATORS:
+            return "an iterator over a dictionary or set"
         if isinstance(value, io.IOBase) and not isinstance(value, io.StringIO | io.BytesIO):
             return "a file object"
         if kind.__module__.startswith(RUNTIME_MODULES):
@@ -195,19 +285,20 @@ class SessionPickler(pickle.Pickler):
         while isinstance(root.base, numpy.ndarray):
             root = root.base
         memory = root.base.obj if isinstance(root.base, memoryview) else root.base
-        if isinstance(memory, bytearray) and id(memory) in self._variables and array.size > 0:
+        if isinstance(memory, bytearray) and id(memory) in self._plan.variables and array.size > 0:
             offset = array.__array_interface__["data"][0] - numpy.frombuffer(memory, "u1").__array_interface__["data"][0]
             return rebuild.make_view, (memory, array.dtype, offset, array.shape, array.strides, array.flags.writeable)
         if root is array or array.size == 0:
             return NotImplemented
         if type(root) is not numpy.ndarray or root.dtype.hasobject or not (root.flags.c_contiguous or root.flags.f_contiguous):
-            if id(root) in self._variables and array.flags.writeable:
+            if id(root) in self._plan.variables and array.flags.writeable:
                 raise UnfaithfulError("a view that would no longer share its array's memory", array)
             return NotImplemented
         offset = array.__array_interface__["data"][0] - root.__array_interface__["data"][0]
         return rebuild.make_view, (root, array.dtype, offset, array.shape, array.strides, array.flags.writeable)
 
 
+@functools.cache
 def _is_own(owner: type) -> bool:
     """Whether the session's cells or files have defined a class."""
     return owner.__module__ == "__main__" or rebuild.is_session_module(sys.modules.get(owner.__module__))
@@ -222,26 +313,45 @@ def _decides_itself(kind: type) -> bool:
     return any({"__reduce__", "__reduce_ex__", "__setstate__"} & vars(owner).keys() for owner in filter(_is_own, kind.__mro__))
 
 
-def _fields_of(value: object) -> dict[tuple[type, str], object]:
-    """The values of the slots that the session's classes declare, and an exception's causes."""
+@functools.cache
+def _pickles_itself(kind: type) -> bool:
+    """Whether a class that has fields can leave some out, or runs its own code when it is loaded."""
+    if kind.__flags__ & rebuild.IMMUTABLE_TYPE_FLAG or str(kind.__module__).partition(".")[0] in (*TRUSTED_PACKAGES, "typing"):
+        return False
+    # Their fields cannot change, and are all that they write.
+    if issubclass(kind, tuple) and hasattr(kind, "_fields") and kind.__dictoffset__ == 0:
+        return False
+    return issubclass(kind, CONTAINER_TYPES) or any(PICKLING_METHODS & vars(owner).keys() for owner in kind.__mro__[:-1])
+
+
+@functools.cache
+def _slots_in(kind: type) -> list[tuple[type, str, Any]]:
+    owners = [owner for owner in kind.__mro__ if "__slots__" in vars(owner)]
+    return [(owner, name, slot) for owner in owners for name, slot in vars(owner).items() if isinstance(slot, types.MemberDescriptorType)]
+
+
+def slots_of(value: object) -> dict[tuple[type, str], object]:
+    """The values of the slots that classes in Python declare, and an exception's causes."""
     fields: dict[tuple[type, str], object] = {}
-    for owner in filter(_is_own, type(value).__mro__):
-        for name, slot in vars(owner).items():
-            if isinstance(slot, types.MemberDescriptorType):
-                with suppress(AttributeError):
-                    fields[owner, name] = slot.__get__(value)
+    for owner, name, slot in _slots_in(type(value)):
+        with suppress(AttributeError):
+            fields[owner, name] = slot.__get__(value)
     if isinstance(value, BaseException):
         fields |= {(BaseException, name): getattr(value, name) for name in ("args", "__cause__", "__context__", "__suppress_context__")}
     return fields
 
 
-def _reduce_own_instance(value: Any) -> Reduction | None:
+def _reduce_by_fields(value: Any, includes_libraries: bool) -> Reduction | None:
     """Pickle would run the class's `__new__`, `__init__` or `__setitem__` again, and obey a `__getstate__` that omits fields."""
     classes = type(value).__mro__
-    own = list(filter(_is_own, classes))
-    if not own or _decides_itself(type(value)):
-        return None
-    base: Any = next(owner for owner in classes if owner not in own and owner.__module__ not in MIXIN_MODULES)
+    if includes_libraries:
+        # A stored hash would be wrong in another engine.
+        if any(name.endswith("hash") for name in (*rebuild.attributes_of(value), *(name for _, name in slots_of(value)))):
+            return None
+        base: Any = next(owner for owner in classes if owner.__flags__ & rebuild.IMMUTABLE_TYPE_FLAG or not _is_python_class(owner))
+    else:
+        base = next(owner for owner in classes if not _is_own(owner) and owner.__module__ not in MIXIN_MODULES)
+    base = object if base is typing.Generic else base
     arguments: tuple[object, ...] = ()
     contents: tuple[tuple[object, ...], list[object]] | None = None
     if base in (dict, collections.OrderedDict, collections.Counter, collections.defaultdict):
@@ -253,7 +363,7 @@ def _reduce_own_instance(value: Any) -> Reduction | None:
         arguments = base.__getnewargs__(value)
     elif base is not object and not (base.__module__ == "builtins" and _is_plain_error(base)):
         return None
-    state = base, contents, _attributes_of(value), _fields_of(value)
+    state = base, contents, rebuild.attributes_of(value), slots_of(value)
     return rebuild.make_instance, (base, type(value), arguments), state, None, None, rebuild.fill_instance
 
 
@@ -262,22 +372,19 @@ def _is_plain_error(base: type) -> bool:
     return issubclass(base, BaseException) and base.__basicsize__ == BaseException.__basicsize__
 
 
-def _attributes_of(value: object) -> dict[str, object]:
-    try:
-        return dict(object.__getattribute__(value, "__dict__"))
-    except AttributeError:
-        return {}
+def _is_python_class(owner: type) -> bool:
+    return "__firstlineno__" in vars(owner) or "__slots__" in vars(owner) or _is_own(owner)
 
 
 def _with_attributes(value: Any, reduction: Reduction | None) -> Any:
     """Many classes pickle only their own state, and drop what a subclass or the session has added."""
     kind = type(value)
-    attributes = _attributes_of(value)
+    attributes = rebuild.attributes_of(value)
     if "_mgr" in attributes:
         attributes = {name: item for name, item in attributes.items() if not name.startswith("_")}
     elif not (_is_own(kind) or kind is collections.Counter) or _decides_itself(kind) or not _has_own_reduction(kind):
         attributes = {}
-    fields = _fields_of(value) if isinstance(value, BaseException) else {}
+    fields = slots_of(value) if isinstance(value, BaseException) else {}
     if not attributes and not fields:
         return reduction or NotImplemented
     inner = Call(rebuild.identity)
@@ -289,10 +396,29 @@ def _with_attributes(value: Any, reduction: Reduction | None) -> Any:
 
 def _reduce_logger(logger: Any) -> Reduction:
     """Pickle stores only a logger's name."""
-    if logger.handlers:
-        raise UnfaithfulError("a logger with handlers", logger)
-    state = {name: getattr(logger, name) for name in ("level", "propagate", "disabled", "filters")}
+    state = {name: getattr(logger, name) for name in ("level", "propagate", "disabled", "filters", "handlers")}
+    # The new engine's runtime adds its own.
+    if logger.filters and all(str(getattr(entry, "__module__", "")).startswith(RUNTIME_MODULES) for entry in logger.filters):
+        del state["filters"]
     return *logger.__reduce__(), state, None, None, rebuild.fill_logger
+
+
+def _reduce_handler(handler: Any) -> Reduction:
+    attributes = {name: value for name, value in vars(handler).items() if name != "lock"}
+    stream = attributes.get("stream")
+    if isinstance(handler, sys.modules["logging"].FileHandler):
+        # It opens its file again for the next record.
+        attributes |= {"stream": None, "mode": "a"}
+    for name in "stdout", "stderr":
+        if stream is getattr(sys, name) and not isinstance(stream, io.StringIO):
+            attributes["stream"] = Call(rebuild.attribute_of, "sys", name)
+    return rebuild.make_handler, (type(handler),), (None, None, attributes, {}), None, None, rebuild.fill_instance
+
+
+def _reduce_mapping_proxy(proxy: Any) -> Reduction:
+    """It shows later changes of its mapping. Only a class may hold the real mapping of its attributes."""
+    [mapping] = gc.get_referents(proxy)
+    return rebuild.make_mapping_proxy, (dict(proxy) if "__module__" in proxy else mapping,)
 
 
 def _shares_blocks(value: Any) -> bool:
@@ -351,7 +477,7 @@ def _reduce_type_variable(variable: Any) -> Reduction:
 _REDUCERS: dict[type, Callable[[Any], Reduction]] = {
     types.CellType: _reduce_cell,
     types.CodeType: _reduce_code,
-    types.MappingProxyType: lambda proxy: (rebuild.make_mapping_proxy, (dict(proxy),)),
+    types.MappingProxyType: _reduce_mapping_proxy,
     types.MethodType: lambda method: (types.MethodType, (method.__func__, method.__self__)),
     property: lambda accessor: (property, (accessor.fget, accessor.fset, accessor.fdel, accessor.__doc__)),
     staticmethod: lambda method: (staticmethod, (method.__func__,)),

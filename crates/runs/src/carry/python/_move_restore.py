@@ -11,11 +11,12 @@ from contextlib import suppress
 from typing import Any
 
 import _move_rebuild as rebuild
+import _move_settings as settings
 
 Report = dict[str, object]
 
 # These describe the interpreter, not the session.
-INTERPRETER_VARIABLES = ("LD_LIBRARY_PATH", "PYTHON", "HOME", "PATH", "PWD", "_")
+INTERPRETER_VARIABLES = ("LD_LIBRARY_PATH", "PYTHON", "PWD", "_")
 
 
 class _Unpickler(pickle.Unpickler):
@@ -23,6 +24,10 @@ class _Unpickler(pickle.Unpickler):
         if module == "__main__":
             raise pickle.UnpicklingError(f"it refers to {name} only by name")
         return super().find_class(module, name)
+
+    def persistent_load(self, value: object) -> object:
+        """The identifier of a library's object is a call that has found it."""
+        return value
 
 
 def _install(distribution: str, version: str) -> None:
@@ -55,7 +60,7 @@ def _import_modules(manifest: dict[str, Any]) -> dict[str, str]:
     return missing
 
 
-def _apply_setting(name: str, value: Any) -> None:
+def _prepare(name: str, value: Any) -> None:
     if name == "environment":
         os.environ.update({key: text for key, text in value.items() if not (key in os.environ and key.startswith(INTERPRETER_VARIABLES))})
         if "TZ" in value:
@@ -64,22 +69,38 @@ def _apply_setting(name: str, value: Any) -> None:
         search_path = vars(sys)["path"]
         search_path[:0] = [entry for entry, is_first in value if is_first]
         search_path += [entry for entry, _is_first in value if entry not in search_path]
-    elif name == "files":
-        for path, contents in value:
-            if contents is None:
-                os.makedirs(path, exist_ok=True)
-            elif not os.path.exists(path):
-                with open(path, "wb") as file:
-                    file.write(contents)
     elif name == "directory":
         os.makedirs(value, exist_ok=True)
         os.chdir(value)
-    elif name == "random":
-        importlib.import_module("random").setstate(value)
-    elif name == "numpy.random":
-        importlib.import_module("numpy.random").set_state(value)
-    elif name == "decimal":
-        importlib.import_module("decimal").setcontext(value)
+
+
+def _create_files(files: list[tuple[str, bytes | None]]) -> None:
+    for path, contents in files:
+        if contents is None:
+            os.makedirs(path, exist_ok=True)
+        elif not os.path.exists(path):
+            with open(path, "wb") as file:
+                file.write(contents)
+
+
+def _apply(name: str, value: Any) -> None:
+    match name.split(" "):
+        case ["private", "files"]:
+            _create_files(value)
+        case ["setting", position, _module, *key]:
+            settings.write(int(position), " ".join(key), value)
+        case ["module", module, attribute]:
+            setattr(importlib.import_module(module), attribute, value)
+        case ["module", module, owner, attribute]:
+            setattr(getattr(importlib.import_module(module), owner), attribute, value)
+        case _:
+            vars(sys.modules["__main__"])[name] = value
+
+
+def _place_of(name: str) -> str:
+    """How code would write an entry."""
+    kind, *path = name.split(" ")
+    return ".".join(path[1:] if kind == "setting" else path) or kind
 
 
 def _load(names: list[str]) -> tuple[dict[str, Any], dict[str, str]]:
@@ -101,17 +122,29 @@ def _load(names: list[str]) -> tuple[dict[str, Any], dict[str, str]]:
     return entries, {}
 
 
-def _remarks(manifest: dict[str, Any]) -> list[str]:
-    remarks = []
+def _unequal_places(manifest: dict[str, Any]) -> list[str]:
+    """The public data of libraries that differs from the old heap's."""
+    places = []
+    for module, old_marks in manifest["marks"].items():
+        marks = settings.marks_of(module)
+        places += [place for place, mark in old_marks.items() if marks.get(place) != mark]
+    return places
+
+
+def _remarks(manifest: dict[str, Any], lost: list[str]) -> list[tuple[str, list[str]]]:
+    """Sentences, and the names that each applies to."""
     versions = sys.modules["_mcp_v8.packages"].versions
-    used = {tuple(found) for module in manifest["modules"] if (found := manifest["distributions"].get(module.partition(".")[0]))}
-    if changed := [f"{name} {versions[name]} (was {old})" for name, old in sorted(used) if versions.get(name, old) != old]:
-        remarks.append(f"These Python packages have other versions: {', '.join(changed)}")
-    if reset := [".".join(name.split()[1:]) for name in manifest["failures"] if " " in name]:
-        remarks.append(f"These parts of modules have their initial values: {', '.join(reset)}")
-    if manifest["emptied_caches"]:
-        remarks.append(f"The caches of these functions are empty: {', '.join(manifest['emptied_caches'])}")
-    return remarks
+    used = {tuple(found) for module in manifest["used_modules"] if (found := manifest["distributions"].get(module.partition(".")[0]))}
+    changed = [f"{name} {versions[name]} (was {old})" for name, old in used if versions.get(name, old) != old]
+    lost = [*lost, *manifest["lost"], *(_place_of(name) for name in manifest["failures"] if " " in name)]
+    return [
+        ("These parts of Python's modules could not be copied, and have their initial values until you set them again", lost),
+        ("These Python values were copied by their library's rules, which change some of their fields", list(map(_place_of, manifest["uncertain"]))),
+        ("These Python modules now have the code of their edited files", manifest["stale_modules"]),
+        ("The private state of these Python packages is reset", [name for name, _version in used]),
+        ("These Python packages have other versions", changed),
+        ("The caches of these functions are empty", manifest["emptied_caches"]),
+    ]
 
 
 def restore() -> Report:
@@ -122,7 +155,7 @@ def restore() -> Report:
     cells.sources.update(manifest["sources"])
     cells.retain()
     for name, value in manifest["settings"].items():
-        _apply_setting(name, value)
+        _prepare(name, value)
     if missing := _import_modules(manifest):
         return {"failures": {"modules": missing, "variables": {}}}
     entries, failures = _load(manifest["names"])
@@ -130,18 +163,15 @@ def restore() -> Report:
         return {"failures": {"modules": {}, "variables": failures}}
 
     namespace = vars(sys.modules["__main__"])
+    lost = []
+    # Patches come last, because they may replace what this script uses.
     for name, value in entries.items():
-        match name.split(" "):
-            case ["setting", setting]:
-                _apply_setting(setting, value)
-            case ["module", module, attribute]:
-                setattr(sys.modules[module], attribute, value)
-            case ["module", module, owner, attribute]:
-                setattr(getattr(sys.modules[module], owner), attribute, value)
-            case ["builtin", attribute]:
-                setattr(builtins, attribute, value)
-            case _:
-                namespace[name] = value
+        try:
+            _apply(name, value)
+        except MemoryError:
+            raise
+        except Exception:
+            lost.append(_place_of(name))
     absent = {name: reason for name, reason in manifest["failures"].items() if " " not in name}
     hints = manifest["earlier_absences"] | {
         name: f"{name} was not carried when this session moved to a new engine, because {reason}. Define it again."
@@ -151,6 +181,6 @@ def restore() -> Report:
     namespace.update({name: rebuild.AbsentVariable(hint) for name, hint in hints.items() if hasattr(builtins, name)})
     return {
         "absent": list(absent.items()),
-        "remarks": _remarks(manifest),
+        "remarks": _remarks(manifest, lost + _unequal_places(manifest)),
         "has_imported_files": any(rebuild.is_session_module(sys.modules.get(module)) for module in manifest["modules"]),
     }

@@ -12,7 +12,7 @@ class WakeUps(unittest.TestCase):
         task.waiting("parked")
         node.restart()
         for turn in range(4):
-            node.wait_until("the next wait", lambda name=f"vote{turn}": name in task.waiting("signals"))
+            node.wait_until("the next wait", lambda name=f"vote{turn}": name in str(task.waiting("signals")))
             task.waiting("parked")
             task.signal(f"vote{turn}", turn)
         self.assertEqual(task.result(), 6)

@@ -7,7 +7,7 @@ use url::Url;
 use super::collector::{Error, FileCollector, manifest, read};
 use super::is_shared_directory;
 
-/// The files that the worker's `modules/project.js` reads, other than the hidden ones, which may hold tokens.
+/// The files that the worker's `modules/project.js` reads, other than those that may hold tokens.
 const FILES: [&str; 8] = [
     "npm-shrinkwrap.json",
     "package-lock.json",

@@ -133,6 +133,18 @@ async fn lock_files_and_settings_are_obeyed_or_refused() {
             "leaf@1.2.0",
         ),
         (json!({".npmrc": "before=2020-01-01"}), "`before` in .npmrc"),
+        (
+            json!({".yarnrc": "registry \"https://corp.invalid\""}),
+            ".yarnrc names another",
+        ),
+        (
+            json!({"bunfig.toml": "[install]\nregistry = { url = 'https://corp.invalid' }"}),
+            "bunfig.toml names another",
+        ),
+        (
+            json!({"pnpm-workspace.yaml": "minimumReleaseAge: 1440"}),
+            "`minimumReleaseAge`",
+        ),
     ] {
         assert_gives(&node, json!({"code": LEAF, "files": files}), expected).await;
     }

@@ -38,13 +38,13 @@ pub struct SessionPackageSet {
 }
 
 /// The fields of an installed package's entry that tell whether it suits a project.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default)]
 pub struct Resolution {
     integrity: String,
     dependencies: BTreeMap<String, String>,
     peers: BTreeSet<String>,
     /// A package that was carried from an older engine has none.
-    #[serde(default)]
     ranges: BTreeMap<String, String>,
 }
 

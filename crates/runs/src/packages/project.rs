@@ -26,6 +26,7 @@ const LOCK_FILES: [&str; 5] = [
 ];
 const PNPM_SETTINGS: &str = "pnpm-workspace.yaml";
 const YARN_SETTINGS: &str = ".yarnrc.yml";
+const BUN_SETTINGS: &str = "bunfig.toml";
 /// The files whose lines are `key=value` or `key "value"`.
 const LINE_SETTINGS: [&str; 2] = [".npmrc", ".yarnrc"];
 /// Maximum size of each file other than the lock file.
@@ -136,29 +137,46 @@ impl Project {
             return Err(invalid(MANIFEST, cause));
         }
         project.read_patch_names(&files.patches);
+        project.read_sources(files, &pnpm, &yarn)?;
+        Ok(project)
+    }
+
+    /// Reads which registries the package managers use, and how they choose versions.
+    fn read_sources(
+        &mut self,
+        files: &ProjectFiles,
+        pnpm: &Value,
+        yarn: &Value,
+    ) -> Result<(), Error> {
         for file in LINE_SETTINGS {
             for line in files.settings(file)?.lines() {
                 let (key, value) = line.trim().split_once(['=', ' ']).unwrap_or_default();
                 let value = value.trim_start_matches(['=', ' ', '"', '\'']);
                 let value = value.split(['"', '\'', ' ', ';', '#']).next();
-                project.read_setting(file, key.trim_matches('"'), value.unwrap_or_default());
+                self.read_setting(file, key.trim_matches('"'), value.unwrap_or_default());
             }
         }
-        for (file, settings) in [(PNPM_SETTINGS, &pnpm), (YARN_SETTINGS, &yarn)] {
+        // The parser's full message would quote the line, which may have a token.
+        let bun: Value = toml::from_str(files.settings(BUN_SETTINGS)?)
+            .map_err(|cause| invalid(BUN_SETTINGS, cause.message()))?;
+        for (file, settings, scopes) in [
+            (PNPM_SETTINGS, pnpm, "registries"),
+            (YARN_SETTINGS, yarn, "npmScopes"),
+            (BUN_SETTINGS, &bun["install"], "scopes"),
+        ] {
             for (key, value) in fields(settings) {
-                project.read_setting(file, key, value.as_str().unwrap_or_default());
+                self.read_setting(file, key, &setting_text(value));
+            }
+            for (scope, value) in fields(&settings[scopes]) {
+                let key = format!("@{}:registry", scope.trim_start_matches('@'));
+                self.read_setting(
+                    file,
+                    key.trim_start_matches("@default:"),
+                    &setting_text(value),
+                );
             }
         }
-        for (scope, settings) in fields(&yarn["npmScopes"]) {
-            let url = settings["npmRegistryServer"].as_str().unwrap_or_default();
-            project.read_setting(YARN_SETTINGS, &format!("@{scope}:registry"), url);
-        }
-        for (scope, url) in fields(&pnpm["registries"]) {
-            let key = format!("{scope}:registry");
-            let url = url.as_str().unwrap_or_default();
-            project.read_setting(PNPM_SETTINGS, key.trim_start_matches("default:"), url);
-        }
-        Ok(project)
+        Ok(())
     }
 
     /// Returns the document of a lock file in YAML, which includes Bun's JSON with trailing commas.
@@ -337,6 +355,18 @@ impl Setting {
             key: self.key,
             name: name.to_owned(),
         }
+    }
+}
+
+/// The value of a setting. A registry may be a table that has its URL.
+fn setting_text(value: &Value) -> String {
+    let texts = [value, &value["url"], &value["npmRegistryServer"]];
+    match texts.into_iter().find_map(Value::as_str) {
+        Some(text) => text.to_owned(),
+        None => value
+            .as_number()
+            .map(ToString::to_string)
+            .unwrap_or_default(),
     }
 }
 

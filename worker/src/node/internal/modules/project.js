@@ -4,7 +4,7 @@
 const { coded } = require("internal:fs/errors");
 const { dirname, isDirectory, isFile, isSame, join, take } = require("internal:modules/files");
 const { read } = require("internal:modules/packages");
-const { MAIN_DIRECTORY } = internal.modules;
+const { MAIN_DIRECTORY, PACKAGES } = internal.modules;
 
 /** Each lock file and its package manager, in the order of their priority. */
 const LOCK_FILES = [
@@ -12,7 +12,7 @@ const LOCK_FILES = [
   ["bun.lockb", "bun"], ["deno.lock", "deno"],
 ];
 const PNPM_SETTINGS = "pnpm-workspace.yaml";
-const SETTINGS = [PNPM_SETTINGS, ".yarnrc.yml", ".yarnrc", ".npmrc"];
+const SETTINGS = [PNPM_SETTINGS, ".yarnrc.yml", ".yarnrc", ".npmrc", "bunfig.toml"];
 const MANIFEST_SETTINGS = ["overrides", "resolutions", "pnpm", "patchedDependencies"];
 
 /**
@@ -53,7 +53,8 @@ const hasSettings = (directory) =>
 /** A workspace's root governs its members, whose own settings no package manager reads. @param {string} file */
 const rootOf = (file) => {
   const directories = [];
-  const start = dirname(file.replace(/\/node_modules\/.*/, "/node_modules"));
+  // The settings that a package has published are for its own development.
+  const start = file.startsWith(PACKAGES) ? MAIN_DIRECTORY : dirname(file.replace(/\/node_modules\/.*/, "/node_modules"));
   for (let path = start; path !== "/"; path = dirname(path)) directories.push(path);
   if (!directories.includes(MAIN_DIRECTORY)) directories.push(MAIN_DIRECTORY);
   const nearest = directories.findIndex((path) => lockFileIn(path) !== undefined || isWorkspace(path) || hasSettings(path));

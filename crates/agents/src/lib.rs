@@ -72,7 +72,7 @@ use runs::executions::Executions;
 use runs::files::Files;
 use serde::{Deserialize, Serialize};
 use stored_data::blobs::Blobs;
-use stored_data::proposal::Proposal;
+use stored_data::proposal::{Proposal, prepare_deletion};
 use stored_data::quotas::Quotas;
 use supervisor::Workers;
 use tasks::Tasks;
@@ -289,6 +289,7 @@ impl Agents {
     /// Fails like [`Self::cancel`]. The agent may then be partly deleted.
     #[boxed]
     pub async fn delete(&self, caller: &Caller, id: &str) -> Result<(), Error> {
+        prepare_deletion(&self.0.parts.cluster).await;
         self.visible_record(caller, id).await?;
         let delete = Kind::DeleteAgent(DeleteAgent {
             id: id.to_owned(),

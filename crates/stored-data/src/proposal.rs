@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use base::erased::boxed;
 use base::names::Writer;
-use cluster::node::{Cluster, Committed, ProposeError};
+use cluster::node::{Cluster, Committed, DiskLevel, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{DeleteTag, Refused};
@@ -126,6 +127,15 @@ impl<'a> Proposal<'a> {
             }
             Ok(Verdict { index, result })
         })
+    }
+}
+
+/// Call this before the read that precedes a deletion. A node with a full disk accepts no entries, so it may be unable
+/// to catch up for that read until the reserves are released.
+#[boxed]
+pub async fn prepare_deletion(cluster: &Cluster) {
+    if cluster.disk_level() == DiskLevel::Full {
+        release_reserves(cluster).await;
     }
 }
 

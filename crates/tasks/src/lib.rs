@@ -62,7 +62,7 @@ use sessions::{Fence, TaskFence};
 use storage::BlobId;
 use stored_data::blobs::Blobs;
 use stored_data::internal_error::RecordKey;
-use stored_data::proposal::Proposal;
+use stored_data::proposal::{Proposal, prepare_deletion};
 use stored_data::quotas::OverQuota;
 
 pub use self::agent::AgentLoopHandler;
@@ -390,6 +390,7 @@ impl Tasks {
     /// Fails if the task is unknown or unfinished, or if the cluster cannot commit.
     #[boxed]
     pub async fn delete(&self, caller: &Caller, id: &TaskId) -> Result<(), Error> {
+        prepare_deletion(&self.inner.cluster).await;
         let kind = Kind::DeleteTask(DeleteTask {
             id: id.to_string(),
             if_changed_ms: None,

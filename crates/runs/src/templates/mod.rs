@@ -21,7 +21,7 @@ use common::util::hex;
 use serde::{Deserialize, Serialize};
 use sessions::HeapId;
 use stored_data::engines::Engines;
-use stored_data::proposal::Proposal;
+use stored_data::proposal::{Proposal, prepare_deletion};
 use utoipa::ToSchema;
 
 pub use self::error::Error;
@@ -228,6 +228,7 @@ impl Templates {
     /// # Errors
     /// Fails if there is no such template, the caller may not change it, or the cluster cannot commit.
     pub async fn delete(&self, caller: &Caller, name: &str) -> Result<(), Error> {
+        prepare_deletion(&self.cluster).await;
         let record = self.record(caller, name).await?;
         AuditNote::update_current(|entry| entry.target.shared = Some(record.shared));
         require_may_write(caller, record.shared)?;

@@ -9,7 +9,7 @@ use cluster::proto::hand_over::What;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{DeleteSession, HandOver, MoveSession, Reason, RenameSession, SessionRecord};
 use common::caller::{Caller, Owner};
-use stored_data::proposal::Proposal;
+use stored_data::proposal::{Proposal, prepare_deletion};
 use supervisor::EngineId;
 
 use super::create::allowlists_of;
@@ -192,6 +192,7 @@ impl Sessions {
     /// Fails if the session does not exist or the write fails.
     #[boxed]
     pub async fn delete(&self, caller: &Caller, name: &str) -> Result<Option<HeapId>, Error> {
+        prepare_deletion(&self.inner.cluster).await;
         let (name, deadline) = (caller.name(name), caller.deadline());
         let record = self.record(caller, name.plain()).await?;
         let delete = Kind::DeleteSession(DeleteSession {

@@ -9,7 +9,7 @@ use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::state::{Feature, PURGED_MAX, PurgeScope};
 use common::caller::Caller;
-use stored_data::proposal::Proposal;
+use stored_data::proposal::{Proposal, prepare_deletion};
 
 use crate::ownership::check_name;
 use crate::{Error, Sessions};
@@ -43,6 +43,7 @@ impl Sessions {
         session: Option<&str>,
         includes_unreferenced: bool,
     ) -> Result<PurgeReport, Error> {
+        prepare_deletion(&self.inner.cluster).await;
         if let Some(name) = session {
             check_name(name)?;
         }

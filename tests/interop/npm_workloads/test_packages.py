@@ -165,7 +165,7 @@ class PackageTests(TestCase):
         ]:
             self.assertIn("not available in this sandbox", self.client.error(setup + code, input=self.url)["message"])
         code = "await (await fetch(input, { dispatcher: new Agent({ headersTimeout: 9000 }) })).json()"
-        self.assertEqual(self.result(setup + code, input=self.url), {"id": "m"})
+        self.assertEqual(self.result(setup + code), {"id": "m"})
 
     def check_alternative(self, _name, case):
         for code in case["refused"]:

@@ -22,8 +22,8 @@ export const PROTOTYPE_LABEL = "__proto__";
 export const EXTENSIBLE_LABEL = "[[Extensible]]";
 /** Ends the mark of a function that has members of its own. Only those functions are described. */
 export const HOLDER_SUFFIX = "+";
-/** Loading this module replaces methods of `EventEmitter`, which would hide the session's. */
-const INTRUSIVE_MODULE = "node:domain";
+/** `domain` replaces methods of `EventEmitter`, which would hide the session's. The others hold the runtime's pools. */
+const SKIPPED_MODULE = /^node:(domain$|_)/;
 const FUNCTION_KEYS = ["length", "name", "arguments", "caller"];
 const WELL_KNOWN_SYMBOLS = new Set(Object.getOwnPropertyNames(Symbol).map((name) => ownValue(Symbol, name)));
 
@@ -34,7 +34,7 @@ export function loadRoots(global, require) {
   for (const name of require("node:module").builtinModules) {
     const specifier = name.replace(/^(node:)?/, "node:");
     try {
-      if (specifier !== INTRUSIVE_MODULE) roots.set(specifier, require(specifier));
+      if (!SKIPPED_MODULE.test(specifier)) roots.set(specifier, require(specifier));
     } catch {
       // The session's patches keep it from loading, so the session cannot have changed it.
     }

@@ -15,7 +15,7 @@ export class Patches {
   bindings = [];
   /** The names of the other changes. @type {string[]} */
   lost = [];
-  /** The path of each built-in object. @type {Map<unknown, string[]>} */
+  /** The path of each built-in object and function. @type {Map<unknown, string[]>} */
   places = new Map();
   /** The keys of each built-in object whose values are the session's. @type {Map<unknown, Set<string | symbol>>} */
   changedKeys = new Map();
@@ -43,6 +43,9 @@ export class Patches {
       this.places.set(holder, path);
       if (marksOf(members) !== marks) this.#compare(holder, path, members, parseMarks(marks));
       visited.push({ path, members });
+      for (const { key: name, value } of members.values()) {
+        if (typeof value === "function" && typeof name === "string" && !this.places.has(value)) this.places.set(value, [...path, name]);
+      }
     }
   }
 

@@ -155,10 +155,12 @@ class _Writer:
             with open(f"{rebuild.DIRECTORY}/values", "wb") as file:
                 pickler = SessionPickler(file, self.plan)
                 for name, value in entries.items():
+                    earlier_modules, pickler.modules = pickler.modules, set()
                     if not self._try(pickler, name, value):
                         break
                     if " " not in name:
                         self.used_modules |= pickler.modules
+                    pickler.modules |= earlier_modules
                 else:
                     return pickler
             # A failure spoils the stream. Find all that fail, so that it is not written again for each.
@@ -180,20 +182,23 @@ class _Writer:
         reducer = SessionPickler(_Sink(), self.plan)
         trips = RoundTrips(reducer.reducer_override, reducer.is_fixed)
         trips.check(list(objects.values()))
-        for key in self._rehearse(entries, trips.recreated).found if trips.recreated else ():
-            _, owner, attribute = trips.recreated[key]
-            trips.differences[owner] = Difference(attribute, is_detached=True)
+        if trips.recreated:
+            trips.note_references(self._rehearse(entries, trips.recreated).found)
         self._differences |= {key: (objects[key], difference) for key, difference in trips.differences.items()}
         # Private fields may describe the process, such as the addresses of other objects.
         candidates = [key for key, found in trips.differences.items() if found.is_wrong or not found.attribute.startswith("_")]
         self.plan.by_fields.update(candidates)
         rehearsal = SessionPickler(_Sink(), self.plan)
+        failed = []
         for key in candidates:
             if _failure_of(rehearsal, objects[key]) is not None:
                 rehearsal = SessionPickler(_Sink(), self.plan)
-                self.plan.by_fields.remove(key)
-                if trips.differences[key].is_wrong:
-                    self.plan.refused[key] = f"an instance of {type(objects[key]).__name__}, which its own pickling changes"
+                failed.append(key)
+        # Only now, so that objects that refer to each other all keep their library's rules, or none does.
+        self.plan.by_fields.difference_update(failed)
+        for key in failed:
+            if trips.differences[key].is_wrong:
+                self.plan.refused[key] = f"an instance of {type(objects[key]).__name__}, which its own pickling changes"
         return any(key in self.plan.by_fields or key in self.plan.refused for key in candidates)
 
     def _try(self, pickler: SessionPickler, name: str, value: object) -> bool:
@@ -231,13 +236,14 @@ def extract(request: str) -> str:
     # The last cell is this script.
     sources = dict(list(cells.sources.items())[:-1])
     writer = _Writer(json.loads(request))
+    patches = Patches()
+    writer.plan.patches = set(map(id, patches.entries.values()))
     own_modules = {name for name, module in libraries() if rebuild.is_session_module(module)}
     for name, module in libraries():
         if name not in own_modules:
             writer.plan.add_shared(name, module)
-    patches = Patches()
     global_settings, unread = settings.read_all()
-    entries = variables | _module_data(own_modules) | {"private files": list(_private_files())} | global_settings | patches.entries
+    entries = {"private files": list(_private_files())} | global_settings | variables | _module_data(own_modules) | patches.entries
     pickler = writer.write(entries)
     modules = pickler.modules | (own_modules - writer.plan.missing_modules.keys())
     stale_modules: list[str] = vars(sys.modules["_mcp_v8.session_imports"])["_stale_names"]() if "_mcp_v8.session_imports" in sys.modules else []

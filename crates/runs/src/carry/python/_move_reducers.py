@@ -91,6 +91,8 @@ class Plan:
         self.by_fields: set[int] = set()
         # Those that cannot be copied in either way, with the reasons.
         self.refused: dict[int, str] = {}
+        # What the session has put into modules. A new import does not have it there.
+        self.patches: set[int] = set()
         self.names: dict[str, dict[int, str]] = {}
 
     def add_shared(self, name: str, module: types.ModuleType) -> None:
@@ -98,7 +100,7 @@ class Plan:
             kind = type(value)
             if not (_is_stateful(kind) or (key == "SUPPRESS" and name == "argparse")):
                 continue
-            if not isinstance(key, str) or key.startswith(("__", "last_")) or name == "builtins":
+            if not isinstance(key, str) or key.startswith(("__", "last_")) or name == "builtins" or id(value) in self.patches:
                 continue
             known = self.shared.get(id(value))
             # A public place is more likely to exist in another version.
@@ -128,8 +130,8 @@ class SessionPickler(pickle.Pickler):
         self.emptied_caches: set[str] = set()
         # The objects that have decided themselves what is written.
         self.self_pickled: dict[int, object] = {}
-        # Those of `watched` that were written.
-        self.found: set[int] = set()
+        # The number of references to each of `watched` that were written.
+        self.found: collections.Counter[int] = collections.Counter()
         self._plan = plan
         self._watched = watched
         self._shared = plan.shared
@@ -138,7 +140,7 @@ class SessionPickler(pickle.Pickler):
         """Unlike `reducer_override`, this is called for strings, lists and dictionaries too."""
         key = id(value)
         if key in self._watched:
-            self.found.add(key)
+            self.found[key] += 1
         if key not in self._shared:
             return None
         _, module, name = self._shared[key]
@@ -180,7 +182,7 @@ class SessionPickler(pickle.Pickler):
 
     def _find(self, value: object, modules: tuple[str, ...]) -> tuple[str, str] | None:
         """Looks for a module's attribute that is the value itself, such as a sentinel."""
-        for module in modules:
+        for module in modules if id(value) not in self._plan.patches else ():
             if module == "__main__" or module.startswith(RUNTIME_MODULES) or not isinstance(sys.modules.get(module), types.ModuleType):
                 continue
             if module not in self._plan.names:
@@ -191,7 +193,9 @@ class SessionPickler(pickle.Pickler):
         return None
 
     def _reduce_definition(self, value: Any) -> Any:
-        if _is_importable(value):
+        # A wrapper can have the name and place of the function that it replaces.
+        is_wrapper = id(value) in self._plan.patches and hasattr(value, "__wrapped__")
+        if _is_importable(value) and not is_wrapper:
             self._require(value.__module__, value)
             return NotImplemented
         if place := self._find(value, (str(value.__module__), *FALLBACK_MODULES)):
@@ -229,6 +233,9 @@ class SessionPickler(pickle.Pickler):
             return NotImplemented if _is_importable(kind) else _reduce_member(value)
         if module.partition(".")[0] == "numpy" and kind.__name__ in ("ndarray", "memmap"):
             return self._reduce_array(value)
+        logging = sys.modules.get("logging")
+        if logging and isinstance(value, logging.Logger):
+            return _reduce_logger(value)
         is_session_class = rebuild.is_session_module(sys.modules.get(module))
         place = self._place_of(value)
         if place and is_session_class and hasattr(value, "__dict__"):
@@ -237,8 +244,8 @@ class SessionPickler(pickle.Pickler):
             return rebuild.attribute_of, place
         if description := self._describe_handle(value):
             raise UnfaithfulError(description, value)
-        if (logging := sys.modules.get("logging")) and isinstance(value, logging.Logger | logging.Handler):
-            return _reduce_logger(value) if isinstance(value, logging.Logger) else _reduce_handler(value)
+        if logging and isinstance(value, logging.Handler):
+            return _reduce_handler(value)
         if module.partition(".")[0] == "pandas" and _shares_blocks(value):
             copy = value.copy(deep=True)
             copy._mgr.axes = list(value._mgr.axes)

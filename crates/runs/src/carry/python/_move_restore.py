@@ -119,6 +119,10 @@ def _load(names: list[str]) -> tuple[dict[str, Any], dict[str, str]]:
                 return {}, {name: f"it cannot be rebuilt: {str(error)[:120] or type(error).__name__}"}
             if any("Version" in warning.category.__name__ for warning in caught):
                 return {}, {name: "another version of its package has made it"}
+            if name.startswith("setting "):
+                # Loading can depend on it, as mpmath's numbers do on the precision. It is applied again afterwards.
+                with suppress(Exception):
+                    _apply(name, entries[name])
     return entries, {}
 
 

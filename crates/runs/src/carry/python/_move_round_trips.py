@@ -15,6 +15,8 @@ from _move_reducers import PROTOCOL, slots_of
 # Libraries leave these out on purpose, and fill them again.
 DISPOSABLE_NAME = re.compile(r"cache|_hash$|^_mhash$|lock$", re.IGNORECASE)
 SEQUENCE_TYPES = (list, tuple, collections.deque)
+# A reduction has its state, and that has the fields, or a pair of fields and slots.
+STATE_DEPTH_MAX = 3
 MISSING = object()
 
 
@@ -66,11 +68,19 @@ def _is_equal_value(original: object, copy: object) -> bool:
         return False
 
 
+def _count_references(holder: object, part: object, depth: int) -> int:
+    if holder is part:
+        return 1
+    if depth == 0 or not isinstance(holder, tuple | list | dict):
+        return 0
+    return sum(_count_references(item, part, depth - 1) for item in (dict.values(holder) if isinstance(holder, dict) else holder))
+
+
 class RoundTrips:
     def __init__(self, reduce: Callable[[Any], Any], is_fixed: Callable[[object], bool]) -> None:
         self.differences: dict[int, Difference] = {}
         # The parts that a copy has created anew, each with the object and attribute that hold it. Nothing else may share them.
-        self.recreated: dict[int, tuple[object, int, str]] = {}
+        self.recreated: dict[int, tuple[object, object, str]] = {}
         self._reduce = reduce
         self._is_fixed = is_fixed
         self._copies: dict[int, tuple[object, object]] = {}
@@ -90,6 +100,14 @@ class RoundTrips:
         for original, copy in zip(originals, copies, strict=True):
             if difference := self._compare(original, copy):
                 self.differences[id(original)] = difference
+
+    def note_references(self, counts: dict[int, int]) -> None:
+        """Takes the number of references to each recreated part in the whole stream. The holder's own state can have some."""
+        for key, count in counts.items():
+            part, owner, attribute = self.recreated[key]
+            known = self.differences.get(id(owner))
+            if not (known and known.is_wrong) and count > _count_references(owner.__reduce_ex__(PROTOCOL), part, STATE_DEPTH_MAX):
+                self.differences[id(owner)] = Difference(attribute, is_detached=True)
 
     def _copy(self, originals: list[object]) -> Any:
         file = io.BytesIO()
@@ -137,7 +155,7 @@ class RoundTrips:
             elif id(original) not in seen and not _is_equal_value(original, copy):
                 seen[id(original)] = original, copy
                 if kind not in (tuple, types.MethodType, types.FunctionType, weakref.ref):
-                    self.recreated[id(original)] = original, id(owner), attribute
+                    self.recreated[id(original)] = original, owner, attribute
                 ours, theirs = _parts(original), _parts(copy)
                 if len(ours) != len(theirs):
                     difference = Difference(attribute)

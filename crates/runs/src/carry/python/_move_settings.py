@@ -186,9 +186,9 @@ def marks_of(name: str) -> dict[str, str]:
     skipped = {*UNMARKED_NAMES, *(key for setting in SETTINGS if setting.module == name for key in setting.attributes)}
     marks = {}
     for key, value in list(vars(module).items()):
-        if key.startswith("_") or key in skipped or isinstance(value, types.ModuleType):
+        if key.startswith("_") or "cache" in key or key in skipped or isinstance(value, types.ModuleType):
             continue
         marks[f"{name}.{key}"] = rebuild.mark_of(value)
         members = vars(value) if isinstance(value, type) else {} if callable(value) else rebuild.attributes_of(value)
-        marks |= {f"{name}.{key}.{field}": rebuild.mark_of(item, 1) for field, item in list(members.items()) if not field.startswith("_")}
+        marks |= {f"{name}.{key}.{field}": rebuild.mark_of(item, 1) for field, item in list(members.items()) if not field.startswith("_") and "cache" not in field}
     return {place: mark for place, mark in marks.items() if mark not in ("code", "object")}

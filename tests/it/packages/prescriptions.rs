@@ -37,8 +37,8 @@ async fn lock_files_and_settings_are_obeyed_or_refused() {
     let flags = ["--allow-packages", "a", "--npm-registry", &registry.url];
     let node = Node::start(&flags).await;
     let berry = "__metadata:\n  version: 8\n\"leaf@npm:^1\":\n  resolution: \"leaf@npm:1.1.0\"\n";
-    let pnpm =
-        "lockfileVersion: '6.0'\npackages:\n  /mid@1.0.0:\n    dependencies: {leaf: 1.0.0}\n";
+    let pnpm = "{lockfileVersion: '6.0', dependencies: {a: {version: 1.0.0}}, packages: {/leaf@1.0.0: {}, /leaf@1.1.0: {}, \
+        /a@1.0.0: {dependencies: {mid: 1.0.0}}, /mid@1.0.0: {dependencies: {leaf: 1.0.0}}}}";
     let npm = json!({"dependencies": {"mid": {"version": "1.0.0", "dependencies": {"leaf": {"version": "1.1.0"}}}}});
     let extension = "packageExtensions:\n  a@*:\n    dependencies: {absent: '1'}";
     let patched = json!({"scripts": {"postinstall": "patch-package"}}).to_string();
@@ -158,7 +158,7 @@ async fn a_version_gets_a_second_copy_only_where_its_dependencies_differ() {
     for (overrides, expected, count) in [
         (json!({"unused": "1"}), "leaf@1.2.0,leaf@1.2.0", 4),
         (json!({"a": {"leaf": "1.0.0"}}), "leaf@1.2.0,leaf@1.0.0", 7),
-        (json!({"b": {"unused": "1"}}), "leaf@1.2.0,leaf@1.2.0", 7),
+        (json!({"b": {"unused": "1"}}), "leaf@1.2.0,leaf@1.0.0", 7),
     ] {
         let files = manifest(json!({"overrides": overrides}));
         let request = json!({"code": both, "files": files, "session": "s"});

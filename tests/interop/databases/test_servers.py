@@ -7,6 +7,7 @@ import pytest
 
 from tests.harness.databases import PASSWORD, USER, Certificate, PostgreSql, Valkey, output_of
 from tests.harness.testbed import reserve_port
+from tests.product.python.fixtures import PythonNode
 
 from . import nodes, servers
 
@@ -119,5 +120,6 @@ connection = socket.socket()
 connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 5000)
 connection.connect(("127.0.0.1", input))"""
-    nodes.python_node().client.result(code, session="keepalive", input=servers.valkey().port)
-    assert round(keepalive_secs(servers.valkey().port)[-1], -3) == 5000
+    with Valkey() as server, PythonNode(f"--allow-net={server.entry()}", "--timeout-secs=120") as node:
+        node.client.result(code, session="s", input=server.port)
+        assert [round(secs, -3) for secs in keepalive_secs(server.port)] == [5000]

@@ -142,6 +142,16 @@ def test_an_unfinished_hmac_survives_a_fork_and_a_parked_task(client: JavaScript
     assert task.result() == expected
 
 
+def test_aws_libraries_may_sign_with_placeholders(client: JavaScriptClient) -> None:
+    """The node signs their requests again. These are the SDK's signing key, its cache key and its canonical request."""
+    code = """
+        const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: key, TOKEN } = env;
+        [hmac(`AWS4${key}`, "20260101"), hmac(key, id), crypto.hash("sha256", `GET\\n/\\n\\nhost:a\\nx-amz-security-token:${TOKEN}`), key]"""
+    signing_key, cache_name, request_hash, placeholder = client.result(PREAMBLES["javascript"] + code)
+    assert signing_key == hmac.digest(f"AWS4{placeholder}".encode(), b"20260101", "sha256").hex()
+    assert len(cache_name) == len(request_hash) == 64
+
+
 def test_commands_get_neither_placeholders_nor_empty_keys(client: JavaScriptClient) -> None:
     refused = client.run('printf a | openssl dgst -sha256 -hmac "$HOOK"', language="bash")
     assert (refused["exit_code"], "HOOK is a secret of the node" in refused["output"]) == (1, True), refused

@@ -189,11 +189,7 @@ const WITHOUT_KEPT_PROCESSES: [(&str, &str); 2] = [
 ];
 
 /// Advice that names arguments which only requests and MCP's tools have, and what other readers can do.
-const WITHOUT_OPTIONS: [(&str, &str); 3] = [
-    (
-        "raise that limit, or write the file in a session and name it in `return_files`",
-        "write it to a file instead",
-    ),
+const WITHOUT_OPTIONS: [(&str, &str); 2] = [
     ("Raise that limit, or save", "Save"),
     ("set `language` to `typescript`", "leave it out"),
 ];

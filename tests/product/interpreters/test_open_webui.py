@@ -168,7 +168,7 @@ def test_advice_names_no_argument_that_the_tools_lack(chat):
     background = chat.call("POST", "/run/command", {"command": "sleep 600 &"})["text"]
     assert "Start a server and its client in one command" in background
     large = run_js(chat, "new File([new Uint8Array(2 << 20)], 'large.bin')")["text"]
-    assert "write it to a file instead" in large
+    assert "ask an operator" in large
     overflow = run_js(chat, "new ArrayBuffer(2 ** 32)")["text"]
     assert "ask an operator" in overflow
     for advice in "keep_processes", "return_files", "raise `":

@@ -99,6 +99,9 @@ export function markOf(value, isProxy) {
   return `function ${typeof name === "string" ? name : ""} ${source.length} ${sample}`;
 }
 
+/** Recognises the local time zone by its offsets in winter and summer. */
+export const zoneMark = () => [0, 6].map((month) => new Date(Date.UTC(2026, month)).getTimezoneOffset()).join();
+
 /** How code would write a place in the built-ins. @param {string[]} path */
 export const nameOfPlace = (path) => path.join(".").replace(/^(globalThis\.|node:)/, "").replace(/\.(Symbol\(.*\))$/, "[$1]");
 

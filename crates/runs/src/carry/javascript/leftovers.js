@@ -1,6 +1,6 @@
 // The parts of a session that are neither variables nor in the node's listing of files.
 
-import { walk } from "./common.js";
+import { walk, zoneMark } from "./common.js";
 
 /** Packages move by their table, and the others are not the session's. */
 const FOREIGN_PATH = /^\/(packages|mnt|dev|proc)$/;
@@ -48,7 +48,7 @@ export function readLeftovers({ fs, require }) {
   const descriptors = Array.from({ length: DESCRIPTORS_CHECKED }, (_, index) => index + 3).filter((descriptor) => isOpen(fs, descriptor));
   const lost = Array.from(require("node:perf_hooks").performance.getEntries(), (/** @type {any} */ entry) => `performance.${entry.entryType}`);
   if (process.hasUncaughtExceptionCaptureCallback()) lost.push("process.setUncaughtExceptionCaptureCallback");
-  return { entries, descriptors, lost, directory: process.cwd(), environment: Object.entries(process.env), umask: process.umask() };
+  return { entries, descriptors, lost, directory: process.cwd(), environment: Object.entries(process.env), zone: zoneMark(), umask: process.umask() };
 }
 
 /**

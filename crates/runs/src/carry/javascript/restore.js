@@ -2,7 +2,7 @@
 
 /** @import { Manifest, Variable } from "./common.js" */
 
-import { MOVE_DIRECTORY, MOVE_RECORD, VALUES_DIRECTORY, isObject, markOf, ownValue, walk } from "./common.js";
+import { MOVE_DIRECTORY, MOVE_RECORD, VALUES_DIRECTORY, isObject, markOf, ownValue, walk, zoneMark } from "./common.js";
 import { Decoder, positionsOfProperty } from "./decoder.js";
 
 /** The global through which the last run gets the values. The session's declarations cannot shadow it. */
@@ -41,6 +41,21 @@ function listFiles() {
   const paths = new Set();
   for (const top of SESSION_DIRECTORIES) walk(fs, top, (path) => Boolean(paths.add(path)));
   return paths;
+}
+
+/** Returns the names of what was left out. An older engine may have ignored `TZ`. @param {[string, string][]} entries @param {string} zone */
+function restoreEnvironment(entries, zone) {
+  const { TZ, ...others } = Object.fromEntries(entries);
+  Object.assign(process.env, others);
+  if (TZ === undefined) return [];
+  try {
+    process.env.TZ = TZ;
+    if (zoneMark() === zone) return [];
+  } catch {
+    // It names no zone.
+  }
+  delete process.env.TZ;
+  return ["process.env.TZ"];
 }
 
 /** Makes a variable's stale descriptor fail, instead of reaching a file that is opened later. @param {number[]} descriptors */
@@ -150,12 +165,12 @@ function changeOf(holder, key, descriptor, action) {
 export async function restore(evaluate) {
   /** @type {Manifest} */
   const manifest = JSON.parse(fs.readFileSync(`${VALUES_DIRECTORY}/manifest`, "utf8"));
-  const { entries, descriptors, directory, environment, umask } = manifest.leftovers;
+  const { entries, descriptors, directory, environment, zone, umask } = manifest.leftovers;
   installPackages(manifest.packages);
   completeFiles(entries);
   const paths = listFiles();
   reserveDescriptors(descriptors);
-  Object.assign(process.env, Object.fromEntries(environment));
+  const lost = [...manifest.lost, ...restoreEnvironment(environment, zone)];
   const hidden = manifest.hiddenProperties.filter((name) => !Object.hasOwn(globalThis, name));
   const decoder = new Decoder(manifest, evaluate);
   await decoder.rebuild();
@@ -163,7 +178,6 @@ export async function restore(evaluate) {
   /** @type {[string, string][]} */
   const absent = hidden.map((name) => [`globalThis.${name}`, "a declaration of the same name hid it"]);
   const absences = new Map(manifest.earlierAbsences);
-  const lost = [...manifest.lost];
   /** @type {[Variable, unknown][]} */
   const declared = [];
   /** @type {(() => unknown)[]} */

@@ -250,7 +250,9 @@ def extract(request: str) -> str:
     manifest = {
         "names": [name for name in entries if name not in writer.failures],
         "failures": writer.failures,
-        "uncertain": writer.uncertain,
+        "uncertain": writer.uncertain + [name for name, value in variables.items() if pickler.is_detached_array(value)],
+        # The session may have created these itself. Cython's come with its extension modules.
+        "stubs": [name for name, module in libraries() if vars(module).get("__spec__") is None and name.isidentifier() and "cython" not in name],
         "lost": patches.lost + unread + sorted(own_modules - modules),
         "marks": {name: settings.marks_of(name) for name in writer.used_modules if "._" not in f".{name}"},
         "used_modules": sorted(writer.used_modules),

@@ -132,6 +132,7 @@ class SessionPickler(pickle.Pickler):
         self.self_pickled: dict[int, object] = {}
         # The number of references to each of `watched` that were written.
         self.found: collections.Counter[int] = collections.Counter()
+        self._copied_blocks: list[object] = []
         self._plan = plan
         self._watched = watched
         self._shared = plan.shared
@@ -154,6 +155,13 @@ class SessionPickler(pickle.Pickler):
         if id(value) in self._shared or isinstance(value, type | types.FunctionType | types.ModuleType | enum.Enum):
             return True
         return kind.__module__ in (NUMPY_VIEWS, "logging") or (kind.__module__ != "builtins" and self._place_of(value) is not None)
+
+    def is_detached_array(self, value: object) -> bool:
+        """Whether an array shares the memory of a DataFrame that was written as a copy."""
+        numpy = sys.modules.get("numpy")
+        if numpy is None or type(value) is not numpy.ndarray:
+            return False
+        return any(type(block) is numpy.ndarray and numpy.may_share_memory(block, value) for block in self._copied_blocks)
 
     def reducer_override(self, value: Any) -> Any:
         kind = type(value)
@@ -247,6 +255,7 @@ class SessionPickler(pickle.Pickler):
         if logging and isinstance(value, logging.Handler):
             return _reduce_handler(value)
         if module.partition(".")[0] == "pandas" and _shares_blocks(value):
+            self._copied_blocks += [block.values for block in value._mgr.blocks]
             copy = value.copy(deep=True)
             copy._mgr.axes = list(value._mgr.axes)
             return _with_attributes(value, (rebuild.identity, (copy,)))

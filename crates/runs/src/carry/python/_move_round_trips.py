@@ -124,7 +124,8 @@ class RoundTrips:
 
     def _compare(self, original: object, copy: object) -> Difference | None:
         """Returns the gravest difference."""
-        if type(copy) is not type(original):
+        # Some libraries build a class for each object, as `email` does for headers.
+        if (type(copy).__qualname__, type(copy).__bases__) != (type(original).__qualname__, type(original).__bases__):
             return Difference("")
         ours, theirs = _fields(original), _fields(copy)
         parts = [(name, value, theirs.get(name, MISSING)) for name, value in ours.items() if not DISPOSABLE_NAME.search(name)]

@@ -15,6 +15,26 @@ def released(format_number, directory):
     return binary
 
 
+def engine_of(client, session):
+    return client.call(f"/api/sessions/{session}")["engine"]
+
+
+def move_twice(node, client, sessions):
+    """Upgrades the node and sweeps the sessions into its engine, and then into another engine of the same binary."""
+    operator = Operator(f"--directory-path={node.data}")
+    for environment in {}, {"MCPV8_TEST_NO_BASE_IMAGE": "1"}:
+        engine = engine_of(client, sessions[0])
+        assert node.stop() == 0
+        node.program = program()
+        node.environment |= environment
+        node.restart()
+        if "--python" in node.flags:
+            client.result("1")
+        operator.move("--carry-values", "--sweep-percent=100", engine=engine)
+        for session in sessions:
+            node.wait_until(f"{session} to move", lambda: engine_of(client, session) != engine, interval_secs=0.3)  # noqa: B023
+
+
 def notices(reply):
     return [warning for warning in reply.get("warnings", []) if warning.startswith(NOTICE)]
 
@@ -45,7 +65,7 @@ class Operator:
         """The reason of each session that is in the old engine."""
         return {session["name"]: session["reason"] for session in self.old_engine()["usage"]["sessions"]["listed"]}
 
-    def move(self, *flags):
-        engine = self.old_engine()["id"]
+    def move(self, *flags, engine=None):
+        engine = engine or self.old_engine()["id"]
         wait_until("the policy", lambda: self.attempt("engines", "move", engine, *flags).returncode == 0, interval_secs=0.3)
         return engine

@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import itertools
 import json
+import re
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -14,15 +15,11 @@ from tests.harness.testbed import Cluster, Node, reserve_port, wait_until
 from tests.product.python.client import Client
 from tests.product.python.fixtures import program
 
-from .releases import Operator, notices, released
+from .releases import Operator, engine_of, move_twice, notices, released
 
 JS = {"language": "javascript"}
 VOLATILE = "const at = Date.now(); let n = 0; const next = ((calls) => () => ++calls)(0); require('fs').writeFileSync('at', `${at}`)"
 INTACT = "require('fs').readFileSync('at', 'utf8') === `${at}`"
-
-
-def engine_of(client, session):
-    return client.call(f"/api/sessions/{session}")["engine"]
 
 
 @pytest.fixture(scope="module")
@@ -34,6 +31,25 @@ def upgrade(node):
     assert node.stop() == 0
     node.program = program()
     node.restart()
+
+
+def test_global_state_survives_two_moves(old_binary):
+    with Node(old_binary) as node:
+        client = Client(node.port)
+        setup = """
+            let seed = 42; const { now } = Date, at = now(), seen = [], lap = Temporal.Duration.from({ milliseconds: 1500 });
+            Math.random = () => (seed = (seed * 16807) % 2147483647); process.once("job", (id) => seen.push(id));
+            Date.now = ((time) => () => time)(5); addEventListener("order", () => {});
+        """
+        client.result(setup, session="s", **JS)
+        for index in range(5):
+            client.result(f"{index} // {'x' * 1_000_000}", session="s", **JS)
+        move_twice(node, client, ["s"])
+        reply = client.run("process.emit('job', 1); process.emit('job', 2); [Math.random(), seen, lap.milliseconds, now() >= at]", session="s", **JS)
+        assert reply["result"] == [705894, [1], 1500, True]
+        # Only the first move has lost these, and no reply has had its notice.
+        [notice] = notices(reply)
+        assert re.findall("`([^`]+)`", notice) == ["Date.now", 'addEventListener("order")'], notice
 
 
 def test_a_session_moves_at_its_next_run(old_binary):

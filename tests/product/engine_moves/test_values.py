@@ -1,7 +1,6 @@
 """The sessions of sessions.toml move from 0.5.0 and 0.6.0 while a client uses them. Each variable is equal, or named as absent."""
 
 import collections
-import json
 import re
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
@@ -16,43 +15,12 @@ from tests.product.connections.fixtures import REGISTRY
 from tests.product.python.client import Client
 from tests.product.python.fixtures import program
 
+from .descriptions import describe_javascript, describe_python
 from .releases import Operator, notices, released
 
 SESSIONS = tomllib.loads((Path(__file__).parent / "sessions.toml").read_text())
 CASES = [(case, False) for case in SESSIONS] + [(case, True) for case in SESSIONS if not SESSIONS[case].get("is_whole_only")]
 HISTORY_LIMIT = "[history]\nruns-max = 1\ntrim-interval-secs = 1\n"
-
-# These share no code with the move. They describe each variable's contents, without addresses.
-DESCRIBE_JAVASCRIPT = """
-(await import("node:vm")).runInNewContext(`(names, run, util) => JSON.stringify([...names].flatMap((name) => {
-  let value;
-  try { value = /^[\\\\w$]+$/.test(name) ? run(name) : run("this")[name] } catch (error) { return [] }
-  const isData = typeof value !== "function" && !util.types.isModuleNamespaceObject(value) && !value?.readFileSync;
-  const options = { depth: null, maxArrayLength: 3000, maxStringLength: null };
-  return [[name, [isData, isData ? util.inspect(value, options) : typeof value]]];
-}))`)(NAMES, (code) => (() => {}).constructor("return " + code)(), await import("node:util"))
-"""
-DESCRIBE_PYTHON = """
-def _describe(value, seen=()):
-    kind = type(value)
-    if id(value) in seen: return 'cycle'
-    inner = lambda item: _describe(item, (*seen, id(value)))
-    if hasattr(value, 'to_csv') and not isinstance(value, type) and 'GroupBy' not in kind.__name__:
-        return [kind.__name__, value.to_csv(), str(value.dtypes), repr(value.index)]
-    if kind.__name__ in ('ndarray', 'MaskedArray'): return [str(value.dtype), value.shape, str(value.tolist())]
-    if isinstance(value, dict): return [kind.__name__, [[inner(key), inner(item)] for key, item in value.items()]]
-    if isinstance(value, list | tuple): return [kind.__name__, [inner(item) for item in value]]
-    if isinstance(value, set): return sorted(str(inner(item)) for item in value)
-    if hasattr(value, 'get_params') and not isinstance(value, type): return [kind.__name__, inner(vars(value))]
-    return __import__('re').sub(r' at 0x\\w+', '', repr(value))
-_is_data = lambda value: not callable(value) and not isinstance(value, type(__import__('sys')))
-_hash = lambda value: __import__('hashlib').sha256(str(_describe(value)).encode()).hexdigest() + str(_describe(value))[:200]
-__import__('json').dumps([
-    [name, [_is_data(value), _hash(value) if _is_data(value) else callable(value)]]
-    for name, value in list(globals().items())
-    if name[0] != '_' and name != 'input' and type(value).__name__ != 'AbsentVariable'
-])
-"""
 
 
 class Session:
@@ -83,16 +51,10 @@ class Session:
         """Returns the variables and the results of the probes. It leaves the session alone."""
         heap = self.client.call(f"/api/sessions/{self.name}")["heap"]
         languages = {self.step(step)["language"] for step in self.case["runs"]}
-        variables = {}
-        if "python" in languages:
-            variables |= {f"python {name}": text for name, text in json.loads(self.client.result(DESCRIBE_PYTHON, heap=heap))}
+        variables = describe_python(self.client, heap) if "python" in languages else {}
         if languages != {"python"}:
             code = " ".join(step["code"] for step in map(self.step, self.case["runs"]) if step["language"] != "python")
-            listed = self.client.call(f"/api/sessions/{self.name}/variables")["variables"]
-            names = [variable["name"] for variable in listed if variable["name"] in code + self.case.get("task", "")]
-            script = DESCRIBE_JAVASCRIPT.replace("NAMES", json.dumps(names))
-            described = json.loads(self.client.result(script, heap=heap, language="javascript"))
-            variables |= {f"javascript {name}": text for name, text in described}
+            variables |= describe_javascript(self.client, self.name, heap, code + self.case.get("task", ""))
         return variables, [self.client.result(**self.step(probe), heap=heap) for probe in self.case["probes"]]
 
     def use(self):
@@ -167,7 +129,9 @@ def test_each_variable_is_equal_or_named(upgrade, case, is_trimmed):
     notice = upgrade.notices[session.name]
     assert bool(notice) == (is_trimmed or not session.case.get("is_exact"))
     assert not session.use(), "only the first reply has the notice"
-    assert set(re.findall(r"(?:again: |\), )`([^`]+)`", notice)) == session.absent, notice
+    assert set(re.findall(r"(?:define them again: |\), )`([^`]+)`", notice)) == session.absent, notice
+    undone = re.findall(r"until you (?:repeat|set) them[a-z ]*: (`.*?`)\.(?: |$)", notice)
+    assert set(re.findall("`([^`]+)`", "".join(undone))) == set(session.case.get("undone", [])), notice
 
     variables, results = upgrade.before[session.name]
     moved_variables, moved_results = session.observe()

@@ -11,6 +11,7 @@ use common::error_code::ErrorCode;
 use runs::run::{COMMIT_FILES_CODE, Status};
 use serde::Serialize;
 use serde_json::Value;
+use serde_json::value::RawValue;
 use service::migration::{RunResponse, volatile_cause};
 use wire::{
     CommitBody, CommitListBody, ErrorBody, ExecutionBody, ExecutionRequestBody, LanguageName,
@@ -148,9 +149,16 @@ async fn replay(
                 "another client ran code in {copy:?}: check whether {session:?} is already being migrated"
             );
             report.runs += 1;
-            let is = response(made.status, made.result_text, made.output, made.error);
+            let is = response(
+                made.status,
+                made.result,
+                made.result_text,
+                made.output,
+                made.error,
+            );
             let was = response(
                 commit.status,
+                commit.result,
                 commit.result_text,
                 commit.output,
                 commit.error,
@@ -336,12 +344,14 @@ fn request(commit: &CommitBody, session: &str) -> anyhow::Result<ExecutionReques
 
 fn response(
     status: Status,
+    result: Option<Arc<RawValue>>,
     result_text: Option<Arc<str>>,
     output: String,
     error: Option<ErrorBody>,
 ) -> RunResponse {
     RunResponse {
         status,
+        result,
         result_text,
         output,
         error: error.map(|error| (error.name, error.message)),

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use runs::run::{Status, StoredReply};
 use serde::Serialize;
+use serde_json::Value;
+use serde_json::value::RawValue;
 
 use super::wording;
 
@@ -12,6 +14,9 @@ use super::wording;
 pub struct RunResponse {
     /// The run's status.
     pub status: Status,
+    /// The result as JSON, which has the parts that `result_text` abbreviates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub result: Option<Arc<RawValue>>,
     /// The result as a console prints it.
     pub result_text: Option<Arc<str>>,
     /// The console output.
@@ -24,6 +29,7 @@ impl From<StoredReply> for RunResponse {
     fn from(reply: StoredReply) -> Self {
         Self {
             status: reply.status,
+            result: reply.result,
             result_text: reply.result_text,
             output: reply.output,
             error: reply.error.map(|error| (error.name, error.message)),
@@ -38,6 +44,13 @@ impl RunResponse {
             (Some(was), Some(is)) => wording::is_equivalent(was, is),
             (was, is) => was == is,
         };
+        // Engines differ in which values have a JSON form.
+        let jsons = self.result.as_deref().zip(replay.result.as_deref());
+        let same_json = jsons.is_none_or(|(was, is)| {
+            let parse = |json: &RawValue| serde_json::from_str::<Value>(json.get()).ok();
+            let parsed = || parse(was).zip(parse(is));
+            was.get() == is.get() || parsed().is_some_and(|(was, is)| is_same_data(&was, &is))
+        });
         let same_error = match (&self.error, &replay.error) {
             (Some(was), Some(is)) => {
                 was.0 == is.0
@@ -48,8 +61,25 @@ impl RunResponse {
         };
         self.status == replay.status
             && same_result
+            && same_json
             && same_error
             && wording::is_equivalent(&self.output, &replay.output)
+    }
+}
+
+fn is_same_data(was: &Value, is: &Value) -> bool {
+    match (was, is) {
+        // Engines up to 0.7.0 wrote this for a nested `Map` or `Set`.
+        (Value::Object(was), _) if was.is_empty() => true,
+        (Value::Object(was), Value::Object(is)) => {
+            was.keys().eq(is.keys())
+                && (was.values().zip(is.values())).all(|(was, is)| is_same_data(was, is))
+        }
+        (Value::Array(was), Value::Array(is)) => {
+            was.len() == is.len() && was.iter().zip(is).all(|(was, is)| is_same_data(was, is))
+        }
+        (Value::String(was), Value::String(is)) => wording::is_equivalent(was, is),
+        _ => was == is,
     }
 }
 
@@ -58,9 +88,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn compares_the_part_of_a_result_that_is_not_printed() {
+        let response = |json: &str| RunResponse {
+            status: Status::Completed,
+            result: RawValue::from_string(json.to_owned()).ok().map(Arc::from),
+            result_text: Some("[ 1, ... 2 more items ]".into()),
+            output: String::new(),
+            error: None,
+        };
+        assert!(!response("[1,2,{}]").is_reproduced_by(&response("[1,3,{}]")));
+        assert!(response("[1,2,{}]").is_reproduced_by(&response(r#"[1,2,{"key":1}]"#)));
+    }
+
+    #[test]
     fn accepts_old_wording_in_result_output_and_error() {
         let response = |name: &str, message: &str| RunResponse {
             status: Status::Completed,
+            result: None,
             result_text: Some(message.into()),
             output: format!("{message}\n"),
             error: Some((name.to_owned(), message.to_owned())),

@@ -4,7 +4,7 @@ declare namespace Prelude {
 
   interface Host {
     // host/hidden_state.rs
-    capturedValues: (callable: unknown, known: object[], skipsOutermost: boolean) => unknown[] | undefined;
+    capturedValues: (callable: unknown, known: object[]) => unknown[] | undefined;
     chainHash: (previous: string, data: string | ArrayBufferView) => string;
     hasSameLayout: (object: object, sample: object) => boolean;
     internalProperties: (object: object) => unknown[];

@@ -254,7 +254,8 @@ async fn diff_compares_whole_values_or_names_them() {
         class Account { #balance = 0; #step() { return 1 } add() { this.#balance += this.#step() } }
         function nest(depth) { let top = {end: 1}; while (depth--) top = {next: top}; return top }
         const fs = require('fs'), url = new URL('http://a.test/'), other = new Account(), error = new Error('e');
-        const numbers = (function* () { for (let i = 0; ; i++) yield i })(), weak = new WeakMap();"
+        const numbers = (function* () { for (let i = 0; ; i++) yield i })(), weak = new WeakMap();
+        const database = new (require('node:sqlite').DatabaseSync)(':memory:'), path = require('path');"
         .to_owned();
     for (name, value, _) in HIDDEN_CHANGES {
         setup += &format!("let {name} = {value};\n");
@@ -265,11 +266,16 @@ async fn diff_compares_whole_values_or_names_them() {
     assert_eq!(run(&node, "s", &changes).await["status"], "completed");
     let (_, diff) = get(&node, "/api/sessions/s/diff").await;
     let found: Vec<_> = names(&diff).into_iter().map(|it| it.0).collect();
-    let mut expected = HIDDEN_CHANGES.map(|(name, _, _)| name);
+    let mut expected = HIDDEN_CHANGES.map(|(name, _, _)| name).to_vec();
+    // It refers to the files that the session has loaded.
+    expected.push("module");
     expected.sort_unstable();
     assert_eq!(found, expected);
-    assert_eq!(diff["partly_compared"], json!(["numbers", "weak"]));
-    assert!(diff["warnings"][0].to_string().contains("numbers"));
+    assert_eq!(
+        diff["partly_compared"],
+        json!(["database", "numbers", "weak"])
+    );
+    assert!(diff["warnings"].to_string().contains("numbers"));
 
     // Reading values, and building equal ones, changes nothing.
     let reads = "rows = rows.map((row) => ({...row})); fs.readdirSync('.'); url.href; error.stack; nest(9); 0";

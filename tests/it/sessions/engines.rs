@@ -356,7 +356,7 @@ async fn migrates_session_when_replay_matches() {
     let (_, listed) = get(&node, "/api/sessions").await;
     assert_eq!(
         listed["sessions"].as_array().map(Vec::len),
-        Some(2),
+        Some(3),
         "{listed}"
     );
     // A migration can be undone by resetting to an old heap.

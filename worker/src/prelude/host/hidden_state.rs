@@ -149,7 +149,7 @@ fn has_script(scope: &v8::PinScope<'_, '_>, value: v8::Local<'_, v8::Value>) -> 
         .is_ok_and(|function| function.get_script_origin(scope).resource_name().is_some())
 }
 
-/// `capturedValues(fn, known, skipsOutermost)`: returns the variables of the scopes around a function, or `undefined` if
+/// `capturedValues(fn, known)`: returns the variables of the scopes around a function, or `undefined` if
 /// it has no script. The list ends before a scope that is also around a function in the array `known`.
 fn captured_values(
     scope: &mut v8::PinScope<'_, '_>,
@@ -171,11 +171,7 @@ fn captured_values(
     // SAFETY: all these functions have scripts.
     let contexts = |function| unsafe { contexts_of(function) };
     let shared: Vec<_> = others.into_iter().flat_map(contexts).collect();
-    let mut own = contexts(function);
-    if arguments.get(2).is_true() {
-        own.pop();
-    }
-    let lengths: Vec<_> = own
+    let lengths: Vec<_> = contexts(function)
         .iter()
         .take_while(|context| !shared.contains(context))
         .map(|context| context.variables().len())

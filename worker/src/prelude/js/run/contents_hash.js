@@ -26,6 +26,8 @@ const STRING_PART_CHARS = 4096;
 /** The scopes of a function with more captured variables than this are read only once. */
 const SMALL_SCOPE_VALUES_MAX = 32;
 const PLAIN_OBJECT = {};
+/** The built-in classes whose instances only refer to their state, by a number. @type {Record<string, boolean | null>} */
+const IS_EXTERNAL = { __proto__: null, ChildProcess: true, DatabaseSync: true, FileHandle: true, Server: true, Socket: true, StatementSync: true };
 const TOO_LARGE = { __proto__: null };
 
 /** @param {unknown} value @returns {value is object} */
@@ -39,7 +41,7 @@ const ownValue = (object, key) => {
 
 /** Bound functions count as native. @param {object} value @returns {"native" | "built-in" | "package" | "user"} */
 const originOf = (value) => {
-  if (capturedValues(value, [value], true) === undefined) return "native";
+  if (capturedValues(value, [value]) === undefined) return "native";
   const file = fileOfFunction(value);
   if (typeof file !== "string") return "user";
   if (StringPrototypeStartsWith(file, "internal:")) return "built-in";
@@ -50,6 +52,7 @@ const originOf = (value) => {
  * What a hash needs of a prototype that it does not enter.
  * @typedef {object} KnownClass
  * @property {string} name
+ * @property {boolean} isExternal
  * @property {Map<object, unknown>[]} sideTables the WeakMaps in which the class may keep the state of its instances
  */
 
@@ -77,12 +80,13 @@ class Classes {
     const constructor = ownValue(prototype, "constructor");
     const sideTables = list();
     // The prototypes of V8's iterators have no function there.
-    if (typeof constructor !== "function") return ReflectGetOwnPropertyDescriptor(prototype, "constructor")?.enumerable ? null : { name: "", sideTables };
+    if (typeof constructor !== "function") return ReflectGetOwnPropertyDescriptor(prototype, "constructor")?.enumerable ? null : { name: "", isExternal: false, sideTables };
     if (proxyDetails(constructor) !== undefined || ownValue(constructor, "prototype") !== prototype) return null;
     const ownName = ownValue(constructor, "name");
     const name = typeof ownName === "string" ? ownName : "";
-    if (originOf(constructor) === "user" && this.#variables[name] !== constructor) return null;
-    const captured = capturedValues(constructor, list(), false) ?? list();
+    const origin = originOf(constructor);
+    if (origin === "user" && this.#variables[name] !== constructor) return null;
+    const captured = capturedValues(constructor, list()) ?? list();
     for (let i = 0; i < captured.length; i++) {
       if (!isObject(captured[i]) || typeTag(captured[i]) !== "WeakMap") continue;
       const entries = previewEntries(/** @type {object} */ (captured[i]))[0];
@@ -90,9 +94,10 @@ class Classes {
       for (let j = 0; j < entries.length; j += 2) MapPrototypeSet(table, entries[j], entries[j + 1]);
     }
     const parent = ReflectGetPrototypeOf(prototype);
-    const inherited = (parent === null ? null : this.of(parent))?.sideTables ?? list();
+    const base = parent === null ? null : this.of(parent);
+    const inherited = base?.sideTables ?? list();
     for (let i = 0; i < inherited.length; i++) sideTables[sideTables.length] = inherited[i];
-    return { name, sideTables };
+    return { name, isExternal: (origin === "built-in" && name in IS_EXTERNAL) || base?.isExternal === true, sideTables };
   }
 }
 
@@ -206,10 +211,11 @@ class Walk {
       if (known !== null) return this.#string(known.name);
       if (!this.#slots(object, tag)) return;
     }
-    this.#properties(object, tag);
-    this.#values(privateValues(object));
     const prototype = ReflectGetPrototypeOf(object);
     const known = prototype === null ? null : this.#classes.of(prototype);
+    if (known?.isExternal && !ObjectHasOwn(object, "constructor")) return this.#skip(`an object of type ${known.name}`);
+    this.#properties(object, tag);
+    this.#values(privateValues(object));
     if (known === null) return this.#value(prototype);
     this.#string(known.name);
     for (let i = 0; i < known.sideTables.length; i++) {
@@ -220,9 +226,7 @@ class Walk {
 
   /** Returns whether the function's properties count too. @param {Function} callable */
   #function(callable) {
-    // The modules of the built-ins hold the state of the whole runtime.
-    const origin = originOf(callable);
-    const captured = capturedValues(callable, this.#largeClosures, origin === "built-in");
+    const captured = capturedValues(callable, this.#largeClosures);
     this.#spend(OBJECT_STEPS + this.#largeClosures.length);
     this.#string(FunctionPrototypeToString(callable));
     if (captured === undefined) {
@@ -235,8 +239,18 @@ class Walk {
       return isBound;
     }
     if (captured.length > SMALL_SCOPE_VALUES_MAX) this.#largeClosures[this.#largeClosures.length] = callable;
-    this.#values(captured);
-    return origin !== "built-in";
+    if (originOf(callable) !== "built-in") {
+      this.#values(captured);
+      return true;
+    }
+    // The scopes of a built-in lead to the state of the whole runtime. Only a function that it wraps counts.
+    this.#spend(captured.length);
+    for (let i = 0; i < captured.length; i++) {
+      const value = captured[i];
+      const origin = typeof value === "function" ? originOf(value) : "native";
+      if (origin === "user" || origin === "package") this.#value(value);
+    }
+    return false;
   }
 
   /** Writes an object's internal state. Returns false if that cannot be read. @param {any} object @param {string} tag */

@@ -42,17 +42,24 @@ def after_loss(name, code):
     return copy
 
 
-@pytest.mark.parametrize("name", URLS)
-def test_reads_continue_after_a_fork_a_reset_and_a_restart(name):
-    node, session = nodes.python_node(), after_loss(name, f"{READ}; orm = sa.orm.Session(engine); orm.scalar(sa.select(1))")
-    code = f"[{READ}, orm.scalar(sa.select(1)) if {name == 'postgresql'} else 1, len(pandas.read_sql('recovered', engine))]"
-    for _ in range(2):
-        assert node.client.result(code, session=session) == [0, 1, 0]
-    node.client.call(f"/api/sessions/{session}/reset", {"commit": -1})
-    assert node.client.result(code, session=session) == [0, 1, 0]
+def test_reads_continue_after_a_fork_a_reset_and_a_restart():
+    node = nodes.python_node()
+    sessions = {name: after_loss(name, f"{READ}; orm = sa.orm.Session(engine); orm.scalar(sa.select(1))") for name in URLS}
+
+    def check():
+        for session in sessions.values():
+            assert node.client.result(f"[{READ}, len(pandas.read_sql('recovered', engine))]", session=session) == [0, 0]
+        assert node.client.result("orm.scalar(sa.select(1))", session=sessions["postgresql"]) == 1
+
+    check()
+    check()
+    for session in sessions.values():
+        node.client.call(f"/api/sessions/{session}/reset", {"commit": -1})
+    check()
     node.restart()
-    assert node.client.result(code, session=session) == [0, 1, 0]
-    node.client.call(f"/api/sessions/{session}", method="DELETE")
+    check()
+    for session in sessions.values():
+        node.client.call(f"/api/sessions/{session}", method="DELETE")
 
 
 @pytest.mark.parametrize("name", ["postgresql", "mysql"])

@@ -18,7 +18,9 @@ INERT = re.compile(r"""'[^'\\]*'|--\s[^\n\r]*|/\*(?![!M]).*?\*/|("[^"]*"|`[^`]*`
 READ = re.compile(r"[\s(]*(?:select|with|values|table|show|describe|desc|explain)\b")
 WRITE = re.compile(r"\s*(?:insert|update|delete|merge|replace|truncate|create|alter|drop|comment|savepoint|release|rollback)\b")
 WRITING_CLAUSE = re.compile(r"\b(?:insert|update|delete|merge|into|for\s+(?:key\s+)?share|share\s+mode|next\s+value)\b")
-SESSION_EFFECT = re.compile(r";\s*\S|:=|\binto\s*@|\b(?:create|into|replace|local|global)\s+temp|pg_temp|\b(?:get_lock|last_insert_id)\b")
+SESSION_EFFECT = re.compile(
+    r";\s*\S|:=|\binto\s*@|\b(?:create|into|replace|local|global)\s+temp(?:orary)?\b|pg_temp|\b(?:get_lock|last_insert_id)\b"
+)
 CALL = re.compile(r"""\b(\w+)["`]?\s*\(""")
 # Each finds a function with one of the names that may have an effect.
 MYSQL_FUNCTIONS = "select routine_name from information_schema.routines where lower(routine_name) in :names"

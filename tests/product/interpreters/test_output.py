@@ -16,7 +16,7 @@ from tests.harness.testbed import TIMEOUT_SECS, wait_until
 from .client import Client, unique
 
 PAUSE = "await new Promise(setImmediate);"
-FOREVER = {"javascript": "await sleep(100000)", "bash": "sleep 1000"}
+FOREVER = {"javascript": "await new Promise(done => setTimeout(done, 1e6))", "bash": "sleep 1000"}
 PREFIX = re.compile(r"\[(INFO|WARN|ERROR)\] ")
 
 
@@ -108,7 +108,7 @@ def test_single_bytes_make_few_events(api):
 def test_a_line_continues_across_the_steps_of_a_task(api):
     code = "process.stderr.write('12'); await signal('go'); process.stderr.write('50'); await sleep(1); process.stderr.write('!')"
     path = f"/api/tasks/{api.call('POST', '/api/tasks', {'code': code})['task_id']}"
-    wait_until("the task waits", lambda: api.call("GET", path)["status"] == "waiting")
+    wait_until("the task waits", lambda: api.call("GET", path).get("waiting", {}).get("parked"))
     assert api.call("GET", f"{path}/log", byte_offset=0)["data"] == "[ERROR] 12"
     api.call("POST", f"{path}/signals/go", 1)
     assert api.call("GET", path, wait=60)["report"]["output"] == "[ERROR] 1250!\n"
@@ -125,8 +125,8 @@ def test_python_in_a_command_is_not_buffered(api):
 def test_the_command_line_prints_the_same(node, key, api):
     code = "process.stdout.write('12'); await sleep(60); console.log(50); process.stderr.write('\\r1'); process.stderr.write('\\r2')"
     for where in [], ["--url", node.url]:
-        done = subprocess.run([node.program, "exec", *where, f"{code}; undefined"], env=node.environment | {"MCP_V8_TOKEN": key}, capture_output=True)
-        assert done.stdout.decode() == "1250\n[ERROR] \r1\r2\n" == api.run(code)["output"]
+        done = subprocess.run([node.program, "exec", *where, f"{code}; 7"], env=node.environment | {"MCP_V8_TOKEN": key}, capture_output=True)
+        assert done.stdout.decode() == "1250\n[ERROR] \r1\r2\n7\n" == api.run(code)["output"] + "7\n"
 
 
 def test_a_long_console_call_is_limited_only_by_output_bytes(api):

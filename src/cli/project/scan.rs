@@ -164,7 +164,8 @@ fn tokenize(code: &str) -> Tokenized<'_> {
                 Some(b'?') => Before,
                 _ => Sign(byte),
             },
-            _ if byte.is_ascii_whitespace() => continue,
+            // A token takes 32 bytes, so a binary file must not make one of each control character.
+            _ if byte <= b' ' => continue,
             _ if is_of_word(byte) => {
                 at += bytes[at..].iter().take_while(|it| is_of_word(**it)).count();
                 Word(&code[start..at])

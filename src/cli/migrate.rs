@@ -225,16 +225,16 @@ async fn compare_with_second_replay(
     twin: &mut Option<String>,
 ) -> anyhow::Result<Result<Vec<String>, Exit>> {
     let reset = path(copy, "/reset");
-    let mut requests = Vec::new();
-    match twin {
-        Some(heap) => requests.push((reset.as_str(), serde_json::json!({ "heap": heap }))),
-        None => delete(url, copy).await?,
+    if let Some(heap) = twin {
+        let reply = post(url, &reset, &serde_json::json!({ "heap": heap })).await?;
+        if !reply.status.is_success() {
+            return Ok(Err(report_refusal(&reply)?));
+        }
+    } else {
+        delete(url, copy).await?;
     }
     for commit in commits {
-        requests.push(("/api/exec", serde_json::to_value(request(commit, copy)?)?));
-    }
-    for (route, body) in requests {
-        let reply = post(url, route, &body).await?;
+        let reply = post(url, "/api/exec", &request(commit, copy)?).await?;
         if !reply.status.is_success() {
             return Ok(Err(report_refusal(&reply)?));
         }

@@ -1,6 +1,6 @@
 // Parses the text that the sandbox's console prints. Unlike JSON, that text has the contents of a Map or a Set.
 
-import { orderedRecord } from "./json.js";
+import { isRawNumber, orderedRecord } from "./json.js";
 
 const DEPTH_MAX = 32;
 /** Longer text is not parsed, which bounds the cost of backtracking. */
@@ -91,7 +91,7 @@ export function parsePrinted(text) {
  * @returns {Json}
  */
 export function restoreLostValues(json, printed) {
-  if (!printed) return json;
+  if (!printed || isRawNumber(json)) return json;
   if (json === null) return printed.text === "null" ? json : printed;
   // Only a date prints as its JSON string without quotes.
   if (typeof json !== "object") return json === printed.text ? printed : json;

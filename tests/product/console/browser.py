@@ -74,10 +74,11 @@ class ConsoleTest(unittest.TestCase):
     def click(self, name, within=None):
         (within or self.page).get_by_role("button", name=name, exact=True).click()
 
-    def slow_double_click(self, name, between):
-        """The second click comes after the first one's action, and must send no request."""
+    def slow_double_click(self, name, between, successor):
+        """The second click hits the button `successor` after the first one's action, and must send no request."""
         self.click(name)
         between()
+        self.page.get_by_role("button", name=successor, exact=True).hover()
         self.page.evaluate("""() => {
             const send = fetch;
             globalThis.writes = 0;

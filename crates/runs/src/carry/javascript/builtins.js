@@ -136,13 +136,20 @@ export function survey({ run, createRequire }) {
   };
   /** @type {SurveyedObject[]} */
   const objects = [];
+  /** These come last, so that `Array.prototype` is not named after an array. @type {[unknown, number, string[]][]} */
+  const prototypes = [];
   const visitAll = () => {
-    while (objects.length < queue.length) {
+    while (objects.length < queue.length || prototypes.length > 0) {
+      if (objects.length === queue.length) {
+        for (const entry of prototypes.splice(0)) add(...entry);
+        continue;
+      }
       const [holder, parent, path] = queue[objects.length];
       const members = readMembers(holder, hasReadableAccessors(path), isProxy);
       for (const { key, value, mark } of members.values()) {
-        const isPublic = typeof key === "string" && (!key.startsWith("_") || key === PROTOTYPE_LABEL);
-        if (isPublic && (typeof value !== "function" || mark.endsWith(HOLDER_SUFFIX))) add(value, objects.length, [...path, key]);
+        if (typeof key !== "string" || (typeof value === "function" && !mark.endsWith(HOLDER_SUFFIX))) continue;
+        if (key === PROTOTYPE_LABEL) prototypes.push([value, objects.length, [...path, key]]);
+        else if (!key.startsWith("_")) add(value, objects.length, [...path, key]);
       }
       objects.push([parent, /** @type {string} */ (path.at(-1)), marksOf(members)]);
     }

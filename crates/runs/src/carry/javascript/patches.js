@@ -9,6 +9,8 @@ import { isObject, markOf, nameOfPlace, ownValue } from "./common.js";
 
 /** The only state behind an underscore that a public method sets. The rest is the runtime's own. */
 const PRIVATE_SETTING = "_maxListeners";
+/** The Python interpreter makes these changes, and the new heap has an interpreter of its own. */
+const INTERPRETER_CHANGE = /\.sig$|^WebAssembly\./;
 
 export class Patches {
   /** The changes that can be repeated, if their values can be copied. @type {Binding[]} */
@@ -114,6 +116,7 @@ export class Patches {
   /** @param {string[]} holder @param {string} label @param {Member | undefined} member @param {string | undefined} oldMark */
   #add(holder, label, member, oldMark) {
     const name = nameOfPlace([...holder, label]);
+    if (Symbol.for("mcp-v8.python") in this.#realm.global && INTERPRETER_CHANGE.test(name)) return;
     if (label === EXTENSIBLE_LABEL) {
       this.lost.push(`Object.freeze(${nameOfPlace(holder)})`);
     } else if (member ? !member.descriptor : label.startsWith("Symbol(")) {

@@ -246,7 +246,8 @@ def extract(request: str) -> str:
     entries = {"private files": list(_private_files())} | global_settings | variables | _module_data(own_modules) | patches.entries
     pickler = writer.write(entries)
     modules = pickler.modules | (own_modules - writer.plan.missing_modules.keys())
-    stale_modules: list[str] = vars(sys.modules["_mcp_v8.session_imports"])["_stale_names"]() if "_mcp_v8.session_imports" in sys.modules else []
+    # 0.5.0 does not keep track of edited files.
+    stale_modules = getattr(sys.modules.get("_mcp_v8.session_imports"), "_stale_names", list)()
     manifest = {
         "names": [name for name in entries if name not in writer.failures],
         "failures": writer.failures,

@@ -62,7 +62,7 @@ class Pip(unittest.TestCase):
         for key, requires in WHEELS.items():
             cls.source.files[f"/files/{key}-py3-none-any.whl"] = wheel(*key.split("-"), requires)
         node = PythonNode(source=cls.source)
-        node.configure(["a-*", "packaging"], source=cls.source)
+        node.configure(["a-*", "packag*"], source=cls.source)
         cls.client = cls.enterClassContext(node).client
 
     def with_hashes(self, text):

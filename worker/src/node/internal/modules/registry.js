@@ -138,7 +138,10 @@ module.exports = (name, range, parent, isRequired) => {
   // A package belongs to the project that it was installed for.
   const importer = owner?.importer ?? parent;
   const ofImporter = importer === parent ? undefined : around(importer)?.data;
-  const declared = rangesIn(read(MAIN_DIRECTORY).data, ofImporter, isOfPackage ? { dependencies: own?.dependencies } : own);
+  // The node has seen this dependency and left it out, as an override can demand.
+  const isLeftOut = Object.hasOwn(owner?.ranges ?? {}, name);
+  const ofPackage = isLeftOut ? undefined : { dependencies: own?.dependencies };
+  const declared = rangesIn(read(MAIN_DIRECTORY).data, ofImporter, isOfPackage ? ofPackage : own);
   const wanted = { name, range: range ?? declared[name] ?? "", declared, isExplicit: range !== undefined };
   if (wanted.isExplicit || name in declared || !isOfPackage) return install(wanted, importer, isRequired);
   // Packages try names to see what is there, which must not install anything.

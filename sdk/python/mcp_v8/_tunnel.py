@@ -19,8 +19,8 @@ class TunnelTransport(httpx.AsyncBaseTransport):
         url = request.url
         if url.scheme != "http" or "Upgrade" not in request.headers:
             return await self._client.send(request, stream=True)
-        authority = url.netloc if url.port else url.netloc + b":80"
-        opening = httpx.Request("CONNECT", url, headers={"Host": authority.decode()}, extensions={**request.extensions, "target": authority})
+        target = url.netloc.decode() + ("" if url.port else ":80")
+        opening = httpx.Request("CONNECT", url, headers={"Host": target}, extensions={**request.extensions, "target": target.encode()})
         tunnel = await self._client.send(opening, stream=True)
         if tunnel.is_success:
             return await _send_through(tunnel, request)
@@ -30,7 +30,7 @@ class TunnelTransport(httpx.AsyncBaseTransport):
         if response.status_code != httpx.codes.BAD_REQUEST:
             return response
         await response.aclose()
-        raise httpx.ProxyError(f"the proxy answered {tunnel.status_code} to CONNECT {authority.decode()}; allow that port there, or set NO_PROXY")
+        raise httpx.ProxyError(f"the proxy answered {tunnel.status_code} to CONNECT {target}; allow that port there, or set NO_PROXY")
 
     async def aclose(self) -> None:
         await self._client.aclose()

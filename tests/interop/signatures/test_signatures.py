@@ -146,7 +146,8 @@ def test_aws_libraries_may_sign_with_placeholders(client: JavaScriptClient) -> N
     """The node signs their requests again. These are the SDK's signing key, its cache key and its canonical request."""
     code = """
         const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: key, TOKEN } = env;
-        [hmac(`AWS4${key}`, "20260101"), hmac(key, id), crypto.hash("sha256", `GET\\n/\\n\\nhost:a\\nx-amz-security-token:${TOKEN}`), key]"""
+        const request = `GET\\n/\\n\\nhost:a\\nx-amz-security-token:${TOKEN}`;
+        [hmac(`AWS4${key}`, "20260101"), hmac(key, id), crypto.hash("sha256", request), key]"""
     signing_key, cache_name, request_hash, placeholder = client.result(PREAMBLES["javascript"] + code)
     assert signing_key == hmac.digest(f"AWS4{placeholder}".encode(), b"20260101", "sha256").hex()
     assert len(cache_name) == len(request_hash) == 64

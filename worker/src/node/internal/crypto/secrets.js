@@ -55,7 +55,8 @@ function patterns() {
   const state = /** @type {Prelude.Secrets} */ (internal.secrets);
   if (cached?.state === state) return cached;
   const secrets = Object.values(state.known);
-  return (cached = { state, forms: secrets.flatMap(formsOf), misreadings: new Map(secrets.flatMap(misreadingsOf)) });
+  cached = { state, forms: secrets.flatMap(formsOf), misreadings: new Map(secrets.flatMap(misreadingsOf)) };
+  return cached;
 }
 
 /** @param {ArrayBufferView | string} data */

@@ -1,17 +1,17 @@
 // The secrets whose placeholders must not take the place of their values in cryptography. The rules are in
 // `node/internal/crypto/secrets.js`, which is loaded only in a heap that has had a secret.
 
-const { ReflectApply } = internal.primordials;
+const { ObjectCreate, ReflectApply } = internal.primordials;
 const { cryptography } = host;
 
-/** A variable may hold a placeholder after its secret is gone. @type {{ [placeholder: string]: Prelude.Secret }} */
-const known = { __proto__: null };
+/** A variable may hold a placeholder after its secret is gone. @type {Prelude.Secrets["known"]} */
+const known = ObjectCreate(null);
 
 internal.secrets = undefined;
 
 internal.setSecrets = (announced) => {
   /** @type {{ [name: string]: string }} */
-  const variables = { __proto__: null };
+  const variables = ObjectCreate(null);
   for (let i = 0; announced !== undefined && i < announced.length; i++) {
     const { name, prefix, placeholder, sign } = announced[i];
     known[placeholder] = announced[i];

@@ -45,7 +45,8 @@ def test_global_state_survives_two_moves(old_binary):
         for index in range(5):
             client.result(f"{index} // {'x' * 1_000_000}", session="s", **JS)
         move_twice(node, client, ["s"])
-        reply = client.run("process.emit('job', 1); process.emit('job', 2); [Math.random(), seen, lap.milliseconds, now() >= at]", session="s", **JS)
+        probe = "process.emit('job', 1); process.emit('job', 2); [Math.random(), seen, lap.milliseconds, now() >= at]"
+        reply = client.run(probe, session="s", **JS)
         assert reply["result"] == [705894, [1], 1500, True]
         # Only the first move has lost these, and no reply has had its notice.
         [notice] = notices(reply)

@@ -77,6 +77,11 @@ def _module_data(modules: set[str]) -> Entries:
     return entries
 
 
+def _stub_modules() -> list[str]:
+    """The session may have created these itself. Cython's come with its extension modules."""
+    return [name for name, module in libraries() if vars(module).get("__spec__") is None and name.isidentifier() and "cython" not in name]
+
+
 def _search_path() -> list[tuple[str, bool]]:
     """The entries that are not the interpreter's, and whether each precedes those."""
     entries = [entry for entry in vars(sys)["path"] if isinstance(entry, str)]
@@ -145,7 +150,7 @@ class _Writer:
                 break
         else:
             pickler = self._write_all(entries)
-            doubtful = pickler.self_pickled.keys()
+            doubtful = set(pickler.self_pickled)
         if doubtful & pickler.self_pickled.keys():
             self.uncertain = [name for name, value in entries.items() if self._rehearse({name: value}, doubtful).found]
         return pickler
@@ -247,13 +252,12 @@ def extract(request: str) -> str:
     pickler = writer.write(entries)
     modules = pickler.modules | (own_modules - writer.plan.missing_modules.keys())
     # 0.5.0 does not keep track of edited files.
-    stale_modules = getattr(sys.modules.get("_mcp_v8.session_imports"), "_stale_names", list)()
+    stale_modules: list[str] = getattr(sys.modules.get("_mcp_v8.session_imports"), "_stale_names", list)()
     manifest = {
         "names": [name for name in entries if name not in writer.failures],
         "failures": writer.failures,
         "uncertain": writer.uncertain + [name for name, value in variables.items() if pickler.is_detached_array(value)],
-        # The session may have created these itself. Cython's come with its extension modules.
-        "stubs": [name for name, module in libraries() if vars(module).get("__spec__") is None and name.isidentifier() and "cython" not in name],
+        "stubs": _stub_modules(),
         "lost": patches.lost + unread + sorted(own_modules - modules),
         "marks": {name: settings.marks_of(name) for name in writer.used_modules if "._" not in f".{name}"},
         "used_modules": sorted(writer.used_modules),

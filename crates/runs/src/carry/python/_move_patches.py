@@ -106,7 +106,8 @@ class Patches:
             return any(self._is_from(modules, part, depth + 1) for part in inner)
         is_class = issubclass(kind, type)
         module = vars(value if is_class else kind).get("__module__")
-        if isinstance(module, str) and (module in modules or (module == "unittest.mock" and not is_class and hasattr(kind, "assert_called"))):
+        is_mock = module == "unittest.mock" and not is_class and hasattr(kind, "assert_called")
+        if is_mock or (isinstance(module, str) and module in modules):
             return True
         if is_class:
             return False

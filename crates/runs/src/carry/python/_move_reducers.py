@@ -19,6 +19,7 @@ from typing import IO, Any
 import _move_rebuild as rebuild
 
 Reduction = tuple[Any, ...]
+Result = typing.TypeVar("Result")
 
 PROTOCOL = 5
 # Their classes add no state to an instance.
@@ -36,9 +37,14 @@ TRUSTED_PACKAGES = ("numpy", "pandas")
 PICKLING_METHODS = {"__reduce__", "__reduce_ex__", "__getstate__", "__setstate__", "__getnewargs__", "__getnewargs_ex__", "__new__"}
 CONTAINER_TYPES = (dict, list, set)
 # Pickle turns these into iterators over a copy of the remaining items.
-SNAPSHOT_ITERATORS = {type(iter(view)) for view in ({}, {}.values(), {}.items(), set(), collections.OrderedDict())}
+SNAPSHOT_ITERATORS = {type(iter(view)) for view in ({0: 0}, {0: 0}.values(), {0: 0}.items(), {0}, collections.OrderedDict(a=0))}
 # Generated functions, such as those of a named tuple, have a small namespace of their own.
 PRIVATE_NAMESPACE_ITEMS_MAX = 8
+
+
+def _cached(function: Callable[[type], Result]) -> Callable[[type], Result]:
+    """`functools.cache` for a question about a class, which its annotations do not accept."""
+    return functools.cache(function)
 
 
 class UnfaithfulError(Exception):
@@ -108,7 +114,7 @@ class Plan:
                 self.shared[id(value)] = value, name, key
 
 
-@functools.cache
+@_cached
 def _is_stateful(kind: type) -> bool:
     """Whether the identity of a library's instance matters, and no other reducer keeps it."""
     if kind is object or kind in CONTAINER_TYPES:
@@ -262,7 +268,8 @@ class SessionPickler(pickle.Pickler):
         if reason := self._plan.refused.get(id(value)):
             raise UnfaithfulError(reason, value)
         is_distrusted = id(value) in self._plan.by_fields
-        if (is_distrusted or (any(map(_is_own, kind.__mro__)) and not _decides_itself(kind))) and (reduction := _reduce_by_fields(value, is_distrusted)):
+        is_plain_own = any(map(_is_own, kind.__mro__)) and not _decides_itself(kind)
+        if (is_distrusted or is_plain_own) and (reduction := _reduce_by_fields(value, is_distrusted)):
             return reduction
         if is_distrusted:
             raise UnfaithfulError("an object with state outside its fields", value)
@@ -314,7 +321,7 @@ class SessionPickler(pickle.Pickler):
         return rebuild.make_view, (root, array.dtype, offset, array.shape, array.strides, array.flags.writeable)
 
 
-@functools.cache
+@_cached
 def _is_own(owner: type) -> bool:
     """Whether the session's cells or files have defined a class."""
     return owner.__module__ == "__main__" or rebuild.is_session_module(sys.modules.get(owner.__module__))
@@ -329,7 +336,7 @@ def _decides_itself(kind: type) -> bool:
     return any({"__reduce__", "__reduce_ex__", "__setstate__"} & vars(owner).keys() for owner in filter(_is_own, kind.__mro__))
 
 
-@functools.cache
+@_cached
 def _pickles_itself(kind: type) -> bool:
     """Whether a class that has fields can leave some out, or runs its own code when it is loaded."""
     if kind.__flags__ & rebuild.IMMUTABLE_TYPE_FLAG or str(kind.__module__).partition(".")[0] in (*TRUSTED_PACKAGES, "typing"):
@@ -340,7 +347,7 @@ def _pickles_itself(kind: type) -> bool:
     return issubclass(kind, CONTAINER_TYPES) or any(PICKLING_METHODS & vars(owner).keys() for owner in kind.__mro__[:-1])
 
 
-@functools.cache
+@_cached
 def _slots_in(kind: type) -> list[tuple[type, str, Any]]:
     owners = [owner for owner in kind.__mro__ if "__slots__" in vars(owner)]
     return [(owner, name, slot) for owner in owners for name, slot in vars(owner).items() if isinstance(slot, types.MemberDescriptorType)]

@@ -142,9 +142,10 @@ def _remarks(manifest: dict[str, Any], lost: list[str]) -> list[tuple[str, list[
     changed = [f"{name} {versions[name]} (was {old})" for name, old in used if versions.get(name, old) != old]
     lost = [*lost, *manifest["lost"], *(_place_of(name) for name in manifest["failures"] if " " in name)]
     lost += [f"sys.modules[{name!r}]" for name in manifest["stubs"] if name not in sys.modules and not name.startswith("_")]
+    uncertain = list(map(_place_of, manifest["uncertain"]))
     return [
         ("These parts of Python's modules could not be copied, and have their initial values until you set them again", lost),
-        ("These Python values were copied by their library's rules, which change some of their fields or links", list(map(_place_of, manifest["uncertain"]))),
+        ("These Python values were copied by their library's rules, which change some of their fields or links", uncertain),
         ("These Python modules now have the code of their edited files", manifest["stale_modules"]),
         ("The private state of these Python packages is reset", [name for name, _version in used]),
         ("These Python packages have other versions", changed),

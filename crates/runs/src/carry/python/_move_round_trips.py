@@ -38,7 +38,7 @@ class _CopyPickler(pickle.Pickler):
     def __init__(self, file: io.BytesIO, buffers: list[Any], reduce: Callable[[Any], Any], is_fixed: Callable[[object], bool]) -> None:
         super().__init__(file, PROTOCOL, buffer_callback=buffers.append)
         self.fixed: list[object] = []
-        self.reducer_override = reduce  # type: ignore[method-assign, assignment]
+        self.reducer_override = reduce  # type: ignore[method-assign]
         self._is_fixed = is_fixed
 
     def persistent_id(self, value: object) -> int | None:
@@ -116,7 +116,7 @@ class RoundTrips:
         pickler.dump(originals)
         file.seek(0)
         unpickler = pickle.Unpickler(file, buffers=buffers)
-        unpickler.persistent_load = pickler.fixed.__getitem__  # type: ignore[method-assign, assignment]
+        unpickler.persistent_load = pickler.fixed.__getitem__  # type: ignore[method-assign]
         copies = unpickler.load()
         loaded = unpickler.memo.copy()
         self._copies = {key: (value, loaded.get(index)) for key, (index, value) in pickler.memo.copy().items()}

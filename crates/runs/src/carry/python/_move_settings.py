@@ -68,8 +68,8 @@ def _generator(module: str, name: str) -> Setting:
 def _read_numpy_generator(random: Any) -> dict[str, object]:
     bits = random.get_bit_generator()
     if type(bits) is not random.MT19937:
-        return {"set_bit_generator": bits, "seed": random.get_state(legacy=False)}
-    return {"seed": random.get_state()} if _is_seeded(bits) else {}
+        return {"set_bit_generator": bits, "set_state": random.get_state(legacy=False)}
+    return {"set_state": random.get_state()} if _is_seeded(bits) else {}
 
 
 def _read_umask(_module: object) -> dict[str, object]:
@@ -80,8 +80,9 @@ def _read_umask(_module: object) -> dict[str, object]:
 
 def _read_pandas_options(pandas: Any) -> dict[str, object]:
     config = pandas._config.config
-    values = {key: config._get_root(key) for key in config._registered_options if key not in config._deprecated_options}
-    return {f"options.{key}": root[name] for key, (root, name) in values.items() if root[name] is not config._registered_options[key].defval}
+    defaults = {key: option.defval for key, option in config._registered_options.items() if key not in config._deprecated_options}
+    places = {key: config._get_root(key) for key in defaults}
+    return {f"options.{key}": root[name] for key, (root, name) in places.items() if root[name] is not defaults[key]}
 
 
 def _read_plot_parameters(matplotlib: Any) -> dict[str, object]:
@@ -89,14 +90,15 @@ def _read_plot_parameters(matplotlib: Any) -> dict[str, object]:
     return {f"rcParams.{key}": value for key, value in dict.items(matplotlib.rcParams) if key != "backend" and value != defaults.get(key)}
 
 
+def _is_configured(logger: Any) -> bool:
+    has_handlers = any(type(handler).__name__ != "NullHandler" for handler in logger.handlers)
+    return bool(has_handlers or logger.level or logger.disabled or logger.filters or not logger.propagate)
+
+
 def _read_loggers(logging: Any) -> dict[str, object]:
     """Loading a logger configures it."""
     loggers = [logging.root, *(entry for entry in logging.root.manager.loggerDict.values() if isinstance(entry, logging.Logger))]
-    return {
-        f"getLogger({logger.name!r})": logger
-        for logger in loggers
-        if logger.level or logger.disabled or logger.filters or not logger.propagate or any(type(item) is not logging.NullHandler for item in logger.handlers)
-    }
+    return {f"getLogger({logger.name!r})": logger for logger in filter(_is_configured, loggers)}
 
 
 def _write_filters(warnings: Any, _key: str, filters: list[object]) -> None:
@@ -109,17 +111,25 @@ def _read_dialects(csv: Any) -> dict[str, object]:
     return {name: {field: getattr(csv.get_dialect(name), field) for field in fields} for name in csv.list_dialects()}
 
 
+def _read_locale(locale: Any) -> dict[str, object]:
+    return {"setlocale": locale.setlocale(locale.LC_ALL)}
+
+
 def _read_signals(signal: Any) -> dict[str, object]:
     handlers = {number.name: signal.getsignal(number) for number in signal.Signals}
     return {name: handler for name, handler in handlers.items() if getattr(handler, "__module__", None) == "__main__"}
 
 
+def _is_default_conversion(function: object) -> bool:
+    return getattr(function, "__module__", None) == "sqlite3.dbapi2"
+
+
 def _read_adapters(sqlite: Any) -> dict[str, object]:
-    return {"register_adapter": {kind: adapt for (kind, _), adapt in sqlite.adapters.items() if getattr(adapt, "__module__", None) != "sqlite3.dbapi2"}}
+    return {"register_adapter": {kind: adapt for (kind, _), adapt in sqlite.adapters.items() if not _is_default_conversion(adapt)}}
 
 
 def _read_converters(sqlite: Any) -> dict[str, object]:
-    return {"register_converter": {name: convert for name, convert in sqlite.converters.items() if getattr(convert, "__module__", None) != "sqlite3.dbapi2"}}
+    return {"register_converter": {name: convert for name, convert in sqlite.converters.items() if not _is_default_conversion(convert)}}
 
 
 def _register_all(module: Any, function: str, entries: dict[object, object]) -> None:
@@ -131,7 +141,7 @@ SETTINGS = [
     _generator("random", "_inst"),
     _generator("sympy.core.random", "rng"),
     _generator("faker.generator", "random"),
-    Setting("numpy.random", _read_numpy_generator, lambda random, key, value: (random.set_state if key == "seed" else random.set_bit_generator)(value)),
+    Setting("numpy.random", _read_numpy_generator, lambda random, setter, value: getattr(random, setter)(value)),
     _pair("decimal", "getcontext", "setcontext"),
     _pair("sys", "getrecursionlimit", "setrecursionlimit"),
     _pair("sys", "get_int_max_str_digits", "set_int_max_str_digits"),
@@ -142,7 +152,7 @@ SETTINGS = [
     _pair("csv", "field_size_limit", "field_size_limit"),
     Setting("csv", _read_dialects, lambda csv, name, fields: csv.register_dialect(name, **fields)),
     Setting("gc", lambda gc: {} if gc.isenabled() else {"disable": None}, lambda gc, _key, _value: gc.disable()),
-    Setting("locale", lambda locale: {"setlocale": locale.setlocale(locale.LC_ALL)}, lambda locale, _key, name: locale.setlocale(locale.LC_ALL, name)),
+    Setting("locale", _read_locale, lambda locale, _key, name: locale.setlocale(locale.LC_ALL, name)),
     Setting("signal", _read_signals, lambda signal, name, handler: signal.signal(signal.Signals[name], handler)),
     Setting("logging", _read_loggers, rebuild.ignore),
     Setting("logging", lambda logging: {"disable": logging.root.manager.disable}, lambda logging, _key, level: logging.disable(level)),
@@ -178,6 +188,10 @@ def write(position: int, key: str, value: object) -> None:
     setting.write(importlib.import_module(setting.module), key, value)
 
 
+def _is_public(name: object) -> bool:
+    return isinstance(name, str) and not name.startswith("_") and "cache" not in name
+
+
 def marks_of(name: str) -> dict[str, str]:
     """Describes the public data of a library's module, and of its classes and objects. Any other setting shows in it."""
     module = sys.modules.get(name)
@@ -186,9 +200,9 @@ def marks_of(name: str) -> dict[str, str]:
     skipped = {*UNMARKED_NAMES, *(key for setting in SETTINGS if setting.module == name for key in setting.attributes)}
     marks = {}
     for key, value in list(vars(module).items()):
-        if key.startswith("_") or "cache" in key or key in skipped or isinstance(value, types.ModuleType):
+        if not _is_public(key) or key in skipped or isinstance(value, types.ModuleType):
             continue
         marks[f"{name}.{key}"] = rebuild.mark_of(value)
         members = vars(value) if isinstance(value, type) else {} if callable(value) else rebuild.attributes_of(value)
-        marks |= {f"{name}.{key}.{field}": rebuild.mark_of(item, 1) for field, item in list(members.items()) if not field.startswith("_") and "cache" not in field}
+        marks |= {f"{name}.{key}.{field}": rebuild.mark_of(item, 1) for field, item in list(members.items()) if _is_public(field)}
     return {place: mark for place, mark in marks.items() if mark not in ("code", "object")}

@@ -125,7 +125,9 @@ def test_python_in_a_command_is_not_buffered(api):
 def test_the_command_line_prints_the_same(node, key, api):
     code = "process.stdout.write('12'); await sleep(60); console.log(50); process.stderr.write('\\r1'); process.stderr.write('\\r2')"
     for where in [], ["--url", node.url]:
-        done = subprocess.run([node.program, "exec", *where, f"{code}; 7"], env=node.environment | {"MCP_V8_TOKEN": key}, capture_output=True)
+        done = subprocess.run(
+            [node.program, "exec", *where, f"{code}; 7"], env=node.environment | {"MCP_V8_TOKEN": key}, capture_output=True
+        )
         assert done.stdout.decode() == "1250\n[ERROR] \r1\r2\n7\n" == api.run(code)["output"] + "7\n"
 
 

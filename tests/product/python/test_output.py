@@ -2,7 +2,7 @@
 
 from .fixtures import PythonTest
 
-COUNTER = "import time; print('step', end=''); time.sleep(1000)"
+COUNTER = "import time; print('step', end=''); [time.sleep(0.1) for _ in range(10000)]"
 
 
 class Output(PythonTest):
@@ -10,7 +10,9 @@ class Output(PythonTest):
         return self.alice.run(f"import os, subprocess, sys\n{code}", **fields)["output"]
 
     def test_streams_keep_their_order(self):
-        code = "print('a', end=''); print('b', file=sys.stderr); print('c', end=''); sys.stdout.buffer.write(b'\\xc3'); os.write(1, b'\\xa9')"
+        code = (
+            "print('a', end=''); print('b', file=sys.stderr); print('c', end=''); sys.stdout.buffer.write(b'\\xc3'); os.write(1, b'\\xa9')"
+        )
         self.assertEqual(self.output(code), "a[ERROR] b\ncé\n")
 
     def test_an_unfinished_line_survives_the_end_of_the_interpreter(self):
@@ -32,6 +34,9 @@ class Output(PythonTest):
             ("subprocess.run([sys.executable, '-c', 'import os; os.write(2, b\"a\"); os.write(1, b\"b\")'])", "[ERROR] ab\n"),
             ("!echo a; python -c 'print(1)' | tr 1 b; python -c 'print(2)' > f; cat f; python -c 'print(3)'", "a\nb\n2\n3\n"),
             ("print(subprocess.run([sys.executable, '-c', 'import os; os.system(\"echo a\")'], capture_output=True).stdout)", "b'a\\n'\n"),
-            ("import contextlib, io\nwith contextlib.redirect_stdout(io.StringIO()) as text: os.system('echo a')\nprint([text.getvalue()])", "['a\\n']\n"),
+            (
+                "import contextlib, io\nwith contextlib.redirect_stdout(io.StringIO()) as f: os.system('echo a')\nprint([f.getvalue()])",
+                "['a\\n']\n",
+            ),
         ]:
             self.assertEqual(self.output(code), expected, code)

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from contextvars import Context
 from copy import deepcopy
+from io import TextIOWrapper
 from pathlib import Path
 from tempfile import TemporaryFile
 from textwrap import dedent
@@ -120,7 +121,10 @@ def _entered(state: ProcessState) -> Iterator[None]:
     try:
         for number, name in enumerate(STREAMS):
             errors = "backslashreplace" if name == "stderr" else "strict"
-            stream = open(number, "w" if number else "r", buffering=1, encoding="utf-8", errors=errors, closefd=False)  # noqa: SIM115
+            # As with PYTHONUNBUFFERED, so that output keeps its order and survives a timeout.
+            file = open(number, "wb" if number else "rb", buffering=0 if number else -1, closefd=False)  # noqa: SIM115
+            stream = TextIOWrapper(file, "utf-8", errors, write_through=True)
+            vars(stream)["mode"] = "w" if number else "r"
             vars(sys).update({name: stream, f"__{name}__": stream})
         yield
     finally:

@@ -26,8 +26,10 @@ const STRING_PART_CHARS = 4096;
 /** The scopes of a function with more captured variables than this are read only once. */
 const SMALL_SCOPE_VALUES_MAX = 32;
 const PLAIN_OBJECT = {};
-/** The built-in classes whose instances only refer to their state, by a number. @type {Record<string, boolean | null>} */
-const IS_EXTERNAL = { __proto__: null, ChildProcess: true, DatabaseSync: true, FileHandle: true, Server: true, Socket: true, StatementSync: true };
+/** The built-in classes whose state is kept outside their instances. @type {Record<string, boolean | null>} */
+const IS_EXTERNAL = {
+  __proto__: null, ChildProcess: true, DatabaseSync: true, FileHandle: true, KeyObject: true, Server: true, Socket: true, StatementSync: true,
+};
 const TOO_LARGE = { __proto__: null };
 
 /** @param {unknown} value @returns {value is object} */

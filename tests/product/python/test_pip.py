@@ -83,7 +83,8 @@ class Pip(unittest.TestCase):
     def test_the_same_wheels_are_chosen_as_by_pip(self):
         code = """
 import pip, shlex, micropip
-[pip.main(["install", *shlex.split(input)]), sorted(f"{name}=={version}" for name, version in micropip.list().items() if name[:2] == "a-")]"""
+status = pip.main(["install", *shlex.split(input)])
+[status, sorted(f"{name}=={version}" for name, version in micropip.list().items() if name[:2] == "a-")]"""
         for arguments, text in CASES:
             with self.subTest(arguments=arguments, text=text):
                 text = self.with_hashes(text)
@@ -92,7 +93,8 @@ import pip, shlex, micropip
 
     def test_an_import_does_not_get_around_a_hash(self):
         files = {"r.txt": "a-base==1 --hash=sha256:00"}
-        self.assertIn("not among those given with --hash", self.client.error("%pip install -r r.txt\nimport a_base", files=files)["message"])
+        error = self.client.error("%pip install -r r.txt\nimport a_base", files=files)
+        self.assertIn("not among those given with --hash", error["message"])
         self.assertEqual(self.client.result("%pip install -r r.txt\n%pip install a-base\nimport a_base; a_base.VERSION", files=files), "2")
 
     def test_what_cannot_be_obeyed_is_refused(self):

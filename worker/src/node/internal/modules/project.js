@@ -41,7 +41,9 @@ const isWorkspace = (directory) => read(directory).data?.workspaces !== undefine
 const patchesIn = (directory) => {
   const isApplied = Object.values(read(directory).data?.scripts ?? {}).some((script) => `${script}`.includes("patch-package"));
   const path = join(directory, "patches");
-  return isApplied && isDirectory(path) ? require("node:fs").readdirSync(path).filter((name) => name.endsWith(".patch")) : [];
+  /** @type {string[]} */
+  const names = isApplied && isDirectory(path) ? require("node:fs").readdirSync(path) : [];
+  return names.filter((name) => name.endsWith(".patch"));
 };
 
 /** @param {string} directory */
@@ -129,6 +131,7 @@ exports.memberOf = ({ directory }, name, range) => {
   if (patterns.length === 0) return undefined;
   const included = patterns.filter((pattern) => !pattern.startsWith("!")).map((pattern) => `${pattern}/package.json`);
   const excluded = patterns.filter((pattern) => pattern.startsWith("!")).map((pattern) => `${pattern.slice(1)}/package.json`);
+  /** @type {string[]} */
   const paths = require("node:fs").globSync(included, { cwd: directory, exclude: ["**/node_modules", ...excluded] });
   return paths.map((path) => read(dirname(join(directory, path)))).find(({ data }) => data?.name === name);
 };

@@ -37,7 +37,7 @@ def native_result(code, expression):
 
 
 def session_result(code, expression):
-    reply = nodes.python_node().client.run(f"{code}\nimport json\nprint(json.dumps({expression}))")
+    reply = nodes.python_node().client.run(f"{code}\nimport json\nprint(json.dumps({expression}))", timeout_ms=300_000)
     assert reply["status"] == "completed", reply
     return json.loads(reply["output"])
 

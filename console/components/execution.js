@@ -82,7 +82,7 @@ export function runButtonFor(scope, run) {
  * @param {object} options
  * @param {string} [options.owner]
  * @param {AbortSignal} options.signal
- * @param {{ append: (text: string, level: string) => void }} options.log
+ * @param {{ receive: (name: string, data: any) => void }} options.log
  * @param {Element} options.stopSlot Holds a Stop button during the run.
  * @returns {Promise<Execution>}
  */

@@ -114,7 +114,7 @@ export async function taskView(view) {
   function render() {
     fill(summary, headline(task));
     // Pause becomes Resume, and should keep the focus.
-    const focused = [...actions.children].findIndex((control) => control === document.activeElement);
+    const focused = [...actions.children].indexOf(document.activeElement ?? actions);
     showActions([task.finished_at, task.paused]);
     actions.querySelectorAll("button")[focused]?.focus();
     showDetails([task.node, task.deadline, task.belongs_to, task.finished_at]);

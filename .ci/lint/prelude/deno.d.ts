@@ -46,7 +46,7 @@ declare namespace Prelude {
     blobAt: (address: string) => Blob | undefined;
     blobs: any;
     /** The fields that the console shows for a web object: names or keys, alternating with values. */
-    hookOf: (value: object) => { pairs: any[] | undefined; isMap: boolean } | undefined;
+    hookOf: (value: object) => { pairs: any[] | undefined; isMap: boolean; hasJson: boolean } | undefined;
     listenersOf: (target: EventTarget) => { type: string; callback: unknown }[];
     modules: any;
     streams: any;

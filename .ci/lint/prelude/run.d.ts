@@ -59,7 +59,6 @@ declare namespace Prelude {
     // console/
     identify: (object: object) => { name: string | null; tag: string };
     behindProxies: (value: object) => any;
-    hookOf: (object: object) => { hasJson: boolean } | undefined;
     prototypeOf: (object: object) => object | null;
     ownData: (object: object, key: PropertyKey) => unknown;
 

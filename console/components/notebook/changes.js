@@ -42,7 +42,7 @@ function changesView({ differences, files = [], files_omitted = 0, tool_director
       const size = h("span", "muted", formatBytes(file.after_bytes ?? file.before_bytes ?? 0));
       const modes = file.after_mode && h("span", "muted", `mode ${file.before_mode} to ${file.after_mode}`);
       // The header says what git's own lines do, and a binary patch has no hunks.
-      const hunks = file.patch?.match(/^--- [^]*/m)?.[0];
+      const hunks = file.patch?.match(/^--- .*/ms)?.[0];
       return h("div", "file-diff", h("header", "row", h("span", "mono grow", file.path), modes, size, badge(file.change)), hunks && patchBlock(hunks, file.path));
     }),
     omitted > 0 && h("p", "help", `${plural(omitted, "further change")} not shown.`),

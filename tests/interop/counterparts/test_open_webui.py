@@ -195,7 +195,8 @@ class OpenWebUiTests(unittest.TestCase):
 
         view = f"{TERMINAL}/chats/{chat_id}/files/view?path=sales.csv"
         self.assertEqual(self.ana.http.get(view).content, SALES)
-        forged = {"X-User-Id": self.ana.id, "X-Terminal-Context-Id": f"chat:{chat_id}", "X-Terminal-Chat-Id": chat_id, "X-Session-Id": chat_id}
+        forged = {"X-User-Id": self.ana.id, "X-Terminal-Context-Id": f"chat:{chat_id}"}
+        forged |= {"X-Terminal-Chat-Id": chat_id, "X-Session-Id": chat_id}
         self.assertEqual(self.ben.http.get(view, headers=forged).status_code, 403 if HAS_MACHINES else 404)
         # Newer releases refuse another person's chat themselves.
         refusals = (400, 403, 404) if HAS_MACHINES else (400, 404)

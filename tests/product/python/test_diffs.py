@@ -38,7 +38,8 @@ def frame():
     return pd.DataFrame({
         "x": n, "s": n.astype(str), "c": pd.Categorical(n % 3), "t": pd.to_datetime(n, unit="D", utc=True), "m": pd.array(n, "Int64"),
     })
-unchanged = [frame().set_index("t"), frame().set_index(["c", "x"]), Point(), Colour.RED, pathlib.Path("a"), re.match("a", "a"), np.float32(1)]
+unchanged = [frame().set_index("t"), frame().set_index(["c", "x"]), Point(), Colour.RED]
+unchanged += [pathlib.Path("a"), re.match("a", "a"), np.float32(1)]
 lock, database = threading.Lock(), sqlite3.connect(":memory:")
 """
 # The first value of each variable, and a change that its printed form does not show.
@@ -101,7 +102,8 @@ class Diffs(fixtures.PythonTest):
         self.assertEqual(self.diff_of(READS)["differences"], [])
 
     def test_a_huge_value_is_named_and_the_others_are_compared(self) -> None:
-        self.alice.result("import numpy as np; huge = np.broadcast_to(1.0, (10**4, 2 * 10**4)); small = np.zeros(5000)", session=self.session)
+        code = "import numpy as np; huge = np.broadcast_to(1.0, (10**4, 2 * 10**4)); small = np.zeros(5000)"
+        self.alice.result(code, session=self.session)
         diff = self.diff_of("small[2500] = 1")
         self.assertEqual(([variable["name"] for variable in diff["differences"]], diff["partly_compared"]), (["small"], ["huge"]))
 

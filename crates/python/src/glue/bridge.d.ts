@@ -70,6 +70,8 @@ declare namespace Bridge {
       streams: (FileStream | null)[];
       filesystems: { MEMFS: { ops_table: Record<string, { node: NodeOperations }> } };
       chdir(path: string): void;
+      cwd(): string;
+      write(stream: FileStream | null, bytes: Uint8Array, offset: number, length: number): number;
       closeStream(fd: number | null): void;
       getPath(node: FileNode): string;
       hashAddNode(node: FileNode): void;

@@ -32,7 +32,7 @@ export function setAlarm(pyodide, delayMs) {
  * @param {Uint8Array} input
  * @returns {{ status: number, stdout: Uint8Array, stderr: Uint8Array, failure: string | undefined }}
  */
-export function runCommand({ FS }, requestJson, input) {
+export function runCommand({ _module: { FS } }, requestJson, input) {
   const { words, inherited, ...options } = JSON.parse(requestJson);
   /** @param {number} fd */
   const streamFor = (fd) => ({ write: (/** @type {Uint8Array} */ bytes) => FS.write(FS.streams[fd], bytes, 0, bytes.length) });

@@ -25,15 +25,15 @@ BATCH_STEPS = BATCH_ITEMS // 16
 MARSHAL_VERSION = 2
 PICKLE_PROTOCOL = 4
 MODULE_ATTRIBUTES = frozenset(
-    "__annotate__ __annotations__ __builtins__ __cached__ __conditional_annotations__ __doc__ __file__ __loader__ __name__ "
-    "__package__ __path__ __spec__ __warningregistry__".split()
+    {"__annotate__", "__annotations__", "__builtins__", "__cached__", "__conditional_annotations__", "__doc__", "__file__"}
+    | {"__loader__", "__name__", "__package__", "__path__", "__spec__", "__warningregistry__"}
 )
 
-_CLASS_CACHES = frozenset("__annotations_cache__ __dict__ __firstlineno__ __slotnames__ __weakref__ _abc_impl".split())
+_CLASS_CACHES = frozenset({"__annotations_cache__", "__dict__", "__firstlineno__", "__slotnames__", "__weakref__", "_abc_impl"})
 _ATOMS = frozenset({types.NoneType, types.EllipsisType, bool, int, float, complex, str, bytes})
 _FRAMES = {types.GeneratorType: "gi_frame", types.CoroutineType: "cr_frame", types.AsyncGeneratorType: "ag_frame"}
 # Types whose state is the objects that they refer to.
-_WRAPPERS = (
+_WRAPPERS: tuple[type, ...] = (
     *(types.CellType, types.MappingProxyType, types.MethodType, classmethod, property, staticmethod),
     *(type({}.keys()), type({}.values()), type({}.items())),
 )
@@ -232,10 +232,10 @@ class _Walk:
         if issubclass(kind, _library_class("pandas.api.extensions", "ExtensionArray")) and kind.__dictoffset__:
             vars(value).pop("_cache", None)
         reduce = copyreg.dispatch_table.get(kind)
-        reduced = reduce(value) if reduce else value.__reduce_ex__(PICKLE_PROTOCOL)
+        reduced: Any = reduce(value) if reduce else value.__reduce_ex__(PICKLE_PROTOCOL)
         if isinstance(reduced, str):
             # Pickle would store only the name, as for a function with `functools.cache`.
             return reduced, *(() if _is_exported(getattr(value, "__module__", None), reduced, value) else gc.get_referents(value))
-        create, arguments, state, items, pairs, *_ = *reduced, None, None, None
+        create, arguments, state, items, pairs = [*reduced, None, None, None][:5]
         parts = (part for part in (create, *arguments) if part is not kind)
         return chain(parts, (state,), items or (), chain.from_iterable(pairs or ()))

@@ -55,7 +55,7 @@ const parseOptions = (options) => {
   validateString(cwd, "options.cwd");
   if (env !== undefined) validateObject(env, "options.env");
   validateStringArray(execArgv, "options.execArgv");
-  const flag = execArgv.find((word) => UNSUPPORTED_FLAGS.test(word));
+  const flag = execArgv.find((/** @type {string} */ word) => UNSUPPORTED_FLAGS.test(word));
   if (flag !== undefined) throw unavailable(`The flag ${flag} in execArgv`, "use the options of run, or import the module in the test file");
   validateOneOf(isolation, "options.isolation", ["process", "none"]);
   validateBoolean(only, "options.only");

@@ -14,7 +14,7 @@ const {
 } = host;
 const join = uncurryThis(Array.prototype.join);
 const regExpGetters = ["source", "hasIndices", "global", "ignoreCase", "multiline", "dotAll", "unicode", "unicodeSets", "sticky"].map(
-  (name) => uncurryThis(ReflectGetOwnPropertyDescriptor(RegExp.prototype, name)?.get),
+  (name) => uncurryThis(/** @type {() => any} */ (ReflectGetOwnPropertyDescriptor(RegExp.prototype, name)?.get)),
 );
 
 /** The work for all variables of a heap. A step is one value, and takes about 100 ns. */
@@ -72,7 +72,10 @@ class Classes {
   /** @param {object} prototype @returns {KnownClass | null} */
   of(prototype) {
     let known = MapPrototypeGet(this.#known, prototype);
-    if (known === undefined) MapPrototypeSet(this.#known, prototype, (known = this.#describe(prototype)));
+    if (known === undefined) {
+      known = this.#describe(prototype);
+      MapPrototypeSet(this.#known, prototype, known);
+    }
     return known;
   }
 
@@ -92,7 +95,8 @@ class Classes {
     for (let i = 0; i < captured.length; i++) {
       if (!isObject(captured[i]) || typeTag(captured[i]) !== "WeakMap") continue;
       const entries = previewEntries(/** @type {object} */ (captured[i]))[0];
-      const table = (sideTables[sideTables.length] = new Map());
+      const table = new Map();
+      sideTables[sideTables.length] = table;
       for (let j = 0; j < entries.length; j += 2) MapPrototypeSet(table, entries[j], entries[j + 1]);
     }
     const parent = ReflectGetPrototypeOf(prototype);
@@ -182,7 +186,8 @@ class Walk {
     let position = MapPrototypeGet(this.#positions, value);
     if (position === undefined) {
       this.#spend(OBJECT_STEPS);
-      MapPrototypeSet(this.#positions, value, (position = this.#queue.length));
+      position = this.#queue.length;
+      MapPrototypeSet(this.#positions, value, position);
       this.#queue[position] = value;
     }
     this.#token(`#${position}`);
@@ -258,7 +263,8 @@ class Walk {
   /** Writes an object's internal state. Returns false if that cannot be read. @param {any} object @param {string} tag */
   #slots(object, tag) {
     if (ArrayBufferIsView(object)) {
-      this.#bytes(object, tag === "DataView" ? DataViewPrototypeGetByteLength(object) : TypedArrayPrototypeGetByteLength(object));
+      const view = /** @type {any} */ (object);
+      this.#bytes(view, tag === "DataView" ? DataViewPrototypeGetByteLength(view) : TypedArrayPrototypeGetByteLength(view));
       return true;
     }
     switch (tag) {

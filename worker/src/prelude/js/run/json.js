@@ -201,7 +201,8 @@ class JsonWriter {
   #convert(holder, key, item, target) {
     const type = typeTag(target);
     if (type === "Map" || type === "Set") {
-      const copies = (this.#copies ??= new Map());
+      this.#copies ??= new Map();
+      const copies = this.#copies;
       const copy = MapPrototypeGet(copies, target) ?? (type === "Map" ? this.#copyMap(holder, key, target) : this.#copySet(target));
       MapPrototypeSet(copies, target, copy);
       return copy;

@@ -15,7 +15,11 @@ const refusalOfTls = (options, hostname) => {
   if (typeof check !== "function" || check === require("internal:net/tcp/certificates").checkServerIdentity) return undefined;
   const refusal = unavailable("Checking the certificate of an HTTPS server in code", "remove checkServerIdentity; the node verifies it");
   let isRead = false;
-  const certificate = new Proxy({}, { get: () => void (isRead = true) });
+  const certificate = new Proxy({}, {
+    get() {
+      isRead = true;
+    },
+  });
   try {
     return check(hostname, certificate) || isRead ? refusal : undefined;
   } catch {

@@ -61,7 +61,7 @@ pub enum Error {
     )]
     HashMismatch { file: String, sha256: String },
     #[error(
-        "with --hash or --require-hashes, every package needs a version pinned by == and a hash, but {wanted} lacks one; \
+        "with --hash or --require-hashes, every package needs a hash, but {wanted} lacks one; \
          add it to the requirements"
     )]
     HashMissing { wanted: String },

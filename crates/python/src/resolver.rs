@@ -54,7 +54,7 @@ pub struct SessionConstraints<'a> {
 pub struct InstallOptions {
     /// `--hash`: the SHA-256 hashes that a package's wheel may have, by name.
     hashes: BTreeMap<String, BTreeSet<String>>,
-    /// Whether every new package must be in `hashes`, and pinned.
+    /// Whether every new package must be in `hashes`.
     requires_hashes: bool,
     /// `--no-deps`.
     omits_dependencies: bool,
@@ -170,15 +170,9 @@ impl Resolver<'_> {
         let Some(options) = self.options().filter(|options| options.requires_hashes) else {
             return Ok(());
         };
-        let requirements = demands.iter().map(|demand| &demand.requirement);
-        let pinned: BTreeSet<_> = requirements
-            .filter(|requirement| requirement.is_pinned())
-            .map(|requirement| &requirement.name)
-            .collect();
         let unhashed = demands.iter().find(|demand| {
             let name = &demand.requirement.name;
-            let is_hashed = options.hashes.contains_key(name) && pinned.contains(name);
-            !is_hashed && self.installed(name).is_none()
+            !options.hashes.contains_key(name) && self.installed(name).is_none()
         });
         unhashed.map_or(Ok(()), |demand| {
             Err(Error::HashMissing {

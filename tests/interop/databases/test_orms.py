@@ -6,7 +6,7 @@ from tests.product.python.fixtures import unique
 
 from . import nodes
 
-SQL = "select 7 as n"
+SQL = "select 'seven' as n"
 QUERIES = {
     "sequelize": '(await new (require("npm:sequelize@6.37.8").Sequelize)(url, { logging: false }).query(SQL))[0]',
     "knex": 'await require("npm:knex@3.3.0")({ client: driver, connection: url }).select().fromRaw(`(${SQL}) as t`)',
@@ -23,6 +23,6 @@ QUERIES = {
 def test_the_driver_is_installed_on_demand(query, driver, server):
     client, session = nodes.javascript_node().client, unique()
     names = f"const driver = {driver!r}, type = {server!r}, url = process.env.{nodes.VARIABLES[server]}, SQL = {SQL!r};"
-    assert client.result(f"{names}\nawait ({query})", session=session) == [{"n": 7}]
+    assert client.result(f"{names}\nawait ({query})", session=session) == [{"n": "seven"}]
     installed = {package["name"] for package in client.call(f"/api/sessions/{session}/packages")["packages"]}
     assert installed & {"pg", "mysql2", "pg-native", "mysql", "sqlite3", "mongodb"} == {driver}

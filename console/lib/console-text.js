@@ -98,8 +98,8 @@ export function restoreLostValues(json, printed) {
   const isSpecial = /^\w*(?:Error|Exception)\b|^\w+\(\d+\) \{/.test(printed.text);
   if (isSpecial || Object.keys(json).length === 0) return ["{}", "[]"].includes(oneLine(printed.text)) ? json : printed;
   if (!printed.entries) return json;
-  // A printed key with an escape is not the key itself, and may spell another one.
-  const children = new Map(printed.entries.filter(([key]) => !key.includes("\\")));
+  // A printed key that is missing or has an escape is not the key itself, and may spell another one.
+  const children = new Map(printed.entries.filter(([key]) => key && !key.includes("\\")));
   if (Array.isArray(json)) return json.map((item, index) => restoreLostValues(item, children.get(String(index))));
   return orderedRecord(Object.entries(json).map(([key, item]) => [key, restoreLostValues(item, children.get(key))]));
 }

@@ -152,11 +152,16 @@ async fn script_signs_only_with_an_hmac_key_and_never_sees_it() {
                 const sign = (key) => createHmac('sha256', key).update('Hello, World!').digest('hex');
                 const { HOOK, TOKEN } = process.env;
                 const attempts = [() => sign(HOOK), () => sign(TOKEN), () => createHash('sha256').update(HOOK)];
+                const changed = [btoa(HOOK), Buffer.from(HOOK).toString('hex'), Buffer.from(HOOK, 'utf16le')];
+                attempts.push(...changed.map((key) => () => sign(key)));
                 attempts.map((attempt) => { try { return attempt() } catch (error) { return error.code } })";
     let reply = completed(&node, json!({ "code": code, "session": "s" })).await;
     let signature = "757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17";
     let refusal = "ERR_SECRET_PLACEHOLDER";
-    assert_eq!(reply["result"], json!([signature, refusal, refusal]));
+    assert_eq!(
+        reply["result"],
+        json!([signature, refusal, refusal, refusal, refusal, refusal])
+    );
 
     let workers = children(node.pid()).into_iter();
     let found = workers.filter_map(|worker| is_in_process(worker.pid, value.as_bytes()));

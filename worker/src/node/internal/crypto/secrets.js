@@ -12,7 +12,7 @@ const CUT_BYTES_MIN = 12;
 /** An HMAC hashes its key after an exclusive or with this byte (RFC 2104). */
 const INNER_PAD = 0x36;
 
-/** @typedef {{ secret: Prelude.Secret, encoding: "text" | "base64" | "hex" | "padded", text: string }} Form */
+/** @typedef {{ secret: Prelude.Secret, encoding: "text" | "base64" | "hex" | "padded" | "changed", text: string }} Form */
 
 /** @param {typeof hex} encoding @param {string} text */
 function decode(encoding, text) {
@@ -32,7 +32,19 @@ function formsOf(secret) {
     forms.push({ secret, encoding: "hex", text: decode(hex, placeholder) });
   }
   const pad = (/** @type {string} */ byte) => String.fromCharCode(byte.charCodeAt(0) ^ INNER_PAD);
-  return forms.concat(forms.map(({ text }) => ({ secret, encoding: "padded", text: Array.from(text, pad).join("") })));
+  return forms.concat(
+    forms.map(({ text }) => ({ secret, encoding: "padded", text: Array.from(text, pad).join("") })),
+    changesOf(secret).map((text) => ({ secret, encoding: "changed", text })),
+  );
+}
+
+/** What the usual conversions of text make of a placeholder. @param {Prelude.Secret} secret @returns {string[]} */
+function changesOf({ prefix, placeholder }) {
+  const bytes = Uint8Array.from(prefix + placeholder, (character) => character.charCodeAt(0));
+  // The last group of base64 depends on what follows.
+  const encoded = [base64.read(bytes, 0, bytes.length).slice(0, -4), hex.read(bytes, 0, bytes.length)];
+  const texts = [...encoded, placeholder.toUpperCase(), placeholder.toLowerCase(), [...placeholder].join("\0")];
+  return texts.filter((text) => text !== placeholder);
 }
 
 /**
@@ -129,6 +141,7 @@ function keyParts(text) {
   if (text === "") return [];
   const form = formsIn(text).find(({ encoding }) => encoding !== "padded");
   if (form === undefined) return [{ bytes: Array.from(text, (byte) => byte.charCodeAt(0)) }];
+  if (form.encoding === "changed") throw refusal(form.secret, "convert", "the operator must configure the converted value as the secret");
   const start = text.indexOf(form.text);
   if (start < 0) throw refusal(form.secret, "use a part of", "the operator must configure that part as the secret");
   const secret = { name: form.secret.name, encoding: form.encoding };

@@ -50,6 +50,10 @@ async fn lock_files_and_settings_are_obeyed_or_refused() {
             "leaf@1.0.0",
         ),
         (json!({"yarn.lock": berry}), "leaf@1.1.0"),
+        (
+            json!({"yarn.lock": format!("{YARN_CLASSIC}  resolved \"file:vendor/leaf.tgz\"\n")}),
+            "project_unsupported",
+        ),
         (json!({"pnpm-lock.yaml": pnpm}), "leaf@1.0.0"),
         (
             json!({"bun.lock": r#"{"packages": {"leaf": ["leaf@1.1.0", "", {}, ""],},}"#}),
@@ -80,6 +84,7 @@ async fn lock_files_and_settings_are_obeyed_or_refused() {
             "pnpm-lock.yaml cannot be read",
         ),
         (json!({"bun.lockb": "x"}), "bun.lockb is not supported"),
+        (manifest(json!({"overrides": ["leaf"]})), "are a list"),
         (
             manifest(json!({"overrides": {"leaf": "1.1.0"}})),
             "leaf@1.1.0",

@@ -16,15 +16,20 @@ pub fn is_berry(text: &str) -> bool {
     text.lines().any(|line| line.starts_with("__metadata:"))
 }
 
-/// Reads the format of Yarn 1. The error is the number of an invalid line.
-pub fn read_yarn_classic(text: &str, lockfile: &mut Lockfile) -> Result<(), usize> {
+/// Reads the format of Yarn 1, and returns the address of each package that has no hash. The error is the number of an
+/// invalid line.
+pub fn read_yarn_classic<'text>(
+    text: &'text str,
+    lockfile: &mut Lockfile,
+) -> Result<Vec<(Id, &'text str)>, usize> {
+    let mut unhashed = Vec::new();
     let mut lines = (1_usize..)
         .zip(text.lines())
         .filter(|(_, line)| !line.trim().is_empty() && !line.trim_start().starts_with('#'))
         .peekable();
     while let Some((number, header)) = lines.next() {
         let descriptors = header.trim_end().strip_suffix(':').ok_or(number)?;
-        let mut version = None;
+        let (mut version, mut address) = (None, None);
         let mut integrity = String::new();
         while let Some((_, line)) = lines.next_if(|(_, line)| line.starts_with(' ')) {
             let field = line.strip_prefix("  ").and_then(|own| own.split_once(' '));
@@ -32,6 +37,7 @@ pub fn read_yarn_classic(text: &str, lockfile: &mut Lockfile) -> Result<(), usiz
                 Some(("version", value)) => version = Some(value),
                 Some(("integrity", value)) => value.clone_into(&mut integrity),
                 Some(("resolved", url)) if integrity.is_empty() => {
+                    address = Some(url);
                     integrity = sha1_in_fragment(url).unwrap_or_default();
                 }
                 _ => {}
@@ -44,11 +50,14 @@ pub fn read_yarn_classic(text: &str, lockfile: &mut Lockfile) -> Result<(), usiz
             if let Ok(wanted) = Requirement::parse(name, range) {
                 let id = Id::parse(&format!("{}@{version}", wanted.name)).ok_or(number)?;
                 lockfile.add_version(&id, &integrity);
+                if let Some(address) = address.filter(|_| integrity.is_empty()) {
+                    unhashed.push((id.clone(), address));
+                }
                 lockfile.add_descriptor(name, range, id);
             }
         }
     }
-    Ok(())
+    Ok(unhashed)
 }
 
 /// Reads the format of Yarn 2 and later. Its checksums are of Yarn's own ZIP files, so they say nothing about an archive.

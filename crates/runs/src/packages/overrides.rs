@@ -75,6 +75,8 @@ pub enum OverrideError {
     Invalid { key: String },
     #[error("it has more than {RULES_MAX} overrides")]
     Many,
+    #[error("its overrides are a list; write them as an object of names and versions")]
+    List,
 }
 
 impl Overrides {
@@ -86,6 +88,9 @@ impl Overrides {
         manifest: &Value,
     ) -> Result<(), OverrideError> {
         let first = self.rules.len();
+        if table.as_array().is_some_and(|list| !list.is_empty()) {
+            return Err(OverrideError::List);
+        }
         if dialect == Dialect::Npm {
             self.add_nested(table, &[])?;
         } else {

@@ -191,9 +191,26 @@ impl Project {
         let file = known.ok_or_else(unsupported)?;
         self.lockfile.file = file;
         if file == "yarn.lock" && !lock_formats::is_berry(text) {
-            lock_formats::read_yarn_classic(text, &mut self.lockfile).map_err(|line| {
-                invalid(file, format!("line {line} does not begin a valid entry"))
-            })?;
+            let unhashed =
+                lock_formats::read_yarn_classic(text, &mut self.lockfile).map_err(|line| {
+                    invalid(file, format!("line {line} does not begin a valid entry"))
+                })?;
+            // Without a hash, nothing shows that the registry has the same archive as another address.
+            for (id, address) in unhashed {
+                let is_public = Url::parse(address)
+                    .is_ok_and(|url| PUBLIC_HOSTS.contains(&url.host_str().unwrap_or_default()));
+                if !is_public
+                    && let Ok(wanted) = Requirement::parse(&id.name, &id.version.to_string())
+                {
+                    self.patched.push((
+                        wanted,
+                        Setting {
+                            file,
+                            key: "resolved",
+                        },
+                    ));
+                }
+            }
             return Ok(Value::Null);
         }
         let document = read_yaml(file, text)?;

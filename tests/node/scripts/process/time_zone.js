@@ -22,7 +22,7 @@ for (const [setting, time] of Object.entries({
   process.env.TZ = setting;
   assertLocalTime(time);
 }
-for (const setting of ["Europe/Bonn", "CET-1CEST,M3.5.0,M10.5.0/3", "a\0"]) {
+for (const setting of ["Europe/Bonn", "BST", "CET-1CEST,M3.5.0,M10.5.0/3", "a\0"]) {
   assert.throws(() => Object.assign(process.env, { TZ: setting }), { name: "RangeError", message: /not a known time zone/ });
 }
 assert.equal(process.env.TZ, "/usr/share/zoneinfo/Europe/Berlin");

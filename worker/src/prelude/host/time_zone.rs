@@ -6,6 +6,10 @@ use std::ffi::{c_char, c_int, c_void};
 const GREGORIAN: c_int = 1;
 /// The `UCalendarDateFields` of the year, month, day, hour, minute and second.
 const FIELDS: [c_int; 6] = [1, 2, 5, 11, 12, 13];
+/// The zones with three letters. ICU also takes Java's abbreviations, in which `BST` is Bangladesh.
+const SHORT_NAMES: [&str; 13] = [
+    "CET", "EET", "EST", "GMT", "HST", "MET", "MST", "PRC", "ROC", "ROK", "UCT", "UTC", "WET",
+];
 
 unsafe extern "C" {
     fn ucal_open_78(
@@ -52,7 +56,9 @@ pub fn set_time_zone(
     mut result: v8::ReturnValue<'_, v8::Value>,
 ) {
     let setting = arguments.get(0).to_rust_string_lossy(scope);
-    let is_known = v8::icu::set_default_time_zone(&zone_id(&setting));
+    let zone = zone_id(&setting);
+    let is_abbreviation = zone.len() == 3 && !SHORT_NAMES.contains(&zone.as_str());
+    let is_known = !is_abbreviation && v8::icu::set_default_time_zone(&zone);
     if is_known {
         scope.date_time_configuration_change_notification(v8::TimeZoneDetection::Skip);
     }

@@ -450,8 +450,8 @@ fn report_omissions(diff: &SessionDiffBody) -> bool {
     }
     if missing > 0 {
         eprintln!(
-            "mcp-v8: the patch lacks {missing} changed files, which exceed its limits: ask for fewer with --path, or copy \
-             them with `mcp-v8 session cp`"
+            "mcp-v8: the patch has reached its limits and lacks {missing} of the changed files: ask for fewer with --path, or \
+             copy the rest with `mcp-v8 session cp`"
         );
     }
     missing == 0

@@ -141,11 +141,11 @@ impl SessionDiffBody {
         lines.extend(self.files.iter().map(FileDifferenceBody::line));
         lines.extend(self.tool_directories.iter().map(|(path, count)| {
             let path = quoted_path(path);
-            format!("[{count} files differ in {path}/; name it as the path to list them]")
+            format!("[changed files in {path}/: {count}; name it as the path to list them]")
         }));
         let count = self.files_beyond_limit();
         if count > 0 {
-            lines.push(format!("[{count} more files differ]"));
+            lines.push(format!("[further changed files: {count}]"));
         }
         lines.extend(self.warnings.iter().map(|it| format!("Warning: {it}")));
         lines

@@ -236,6 +236,7 @@ class _Walk:
         if isinstance(reduced, str):
             # Pickle would store only the name, as for a function with `functools.cache`.
             return reduced, *(() if _is_exported(getattr(value, "__module__", None), reduced, value) else gc.get_referents(value))
-        create, arguments, state, items, pairs = [*reduced, None, None, None][:5]
+        padded: list[Any] = [*reduced, None, None, None]
+        create, arguments, state, items, pairs = padded[:5]
         parts = (part for part in (create, *arguments) if part is not kind)
         return chain(parts, (state,), items or (), chain.from_iterable(pairs or ()))

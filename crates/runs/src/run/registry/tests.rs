@@ -306,7 +306,7 @@ fn paging_is_stable_during_inserts() {
         seen.extend(found.iter().map(|record| record.order));
         fixture.start(Retention::Answered);
         match next {
-            Some(next) => after = Some(next.to_string().parse().expect("the cursor round-trips")),
+            Some(next) => after = Some(next),
             None => break,
         }
     }

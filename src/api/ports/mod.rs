@@ -130,7 +130,8 @@ async fn serve(
         }
     };
     let socket = PortSocket::new(upgraded, Role::Server).await;
-    Box::pin(socket.serve(pipe, interruption)).await;
+    let is_transferred = state.ports.is_transferred(session, &owner);
+    Box::pin(socket.serve(pipe, interruption, is_transferred)).await;
     drop(permit);
 }
 

@@ -89,11 +89,13 @@ impl PortSocket {
         }
     }
 
-    /// Relays a client's socket to `server`, and tells the client how the connection ended.
+    /// Relays a client's socket to `server`, and tells the client how the connection ended. A transfer also ends the
+    /// server, so `is_transferred` is awaited if the connection breaks.
     pub(super) async fn serve(
         mut self,
         server: Pipe<'_>,
         interruption: impl Future<Output = Interruption>,
+        is_transferred: impl Future<Output = bool>,
     ) {
         let mut interruption = std::pin::pin!(interruption);
         let frame = tokio::select! {
@@ -107,6 +109,7 @@ impl PortSocket {
                     }
                     return;
                 }
+                Err(_) if is_transferred.await => Interruption::Transferred.frame(),
                 Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                     close_frame(CloseCode::Protocol, &error.to_string())
                 }

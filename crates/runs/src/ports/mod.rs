@@ -191,12 +191,17 @@ impl Ports {
     pub async fn transferred(&self, session: SessionId, owner: &Owner) {
         loop {
             tokio::time::sleep(OWNER_CHECK_PERIOD).await;
-            if let Ok(Some(record)) = self.cluster.state().session(&session.0).await
-                && Name::from_stored(&record.name).owner() != owner.record()
-            {
+            if self.is_transferred(session, owner).await {
                 return;
             }
         }
+    }
+
+    /// Whether the session now belongs to another than `owner`.
+    #[boxed]
+    pub async fn is_transferred(&self, session: SessionId, owner: &Owner) -> bool {
+        let record = self.cluster.state().session(&session.0).await;
+        matches!(record, Ok(Some(record)) if Name::from_stored(&record.name).owner() != owner.record())
     }
 
     /// Ends all connections, and refuses new ones.

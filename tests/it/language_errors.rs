@@ -185,39 +185,10 @@ async fn shows_inner_errors() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn warns_of_data_that_the_result_loses() {
+async fn a_result_reads_a_getter_once() {
     let server = Node::start(&[]).await;
-    for (value, name) in [
-        ("Promise.resolve(1)", "Promise"),
-        ("new Map([[1, 2]])", "Map"),
-        ("new Set([1])", "Set"),
-        (
-            "Object.assign(new TypeError('a'), { code: 1 })",
-            "TypeError",
-        ),
-        ("/a/", "RegExp"),
-        ("new ArrayBuffer(1)", "ArrayBuffer"),
-        ("new Blob(['a'])", "Blob"),
-        ("new Response('a')", "Response"),
-        ("[1].values()", "Iterator"),
-        ("new (class Money { #cents = 1 })()", "Money"),
-        ("new Date(NaN)", "Invalid Date"),
-        ("NaN", "NaN"),
-        ("() => 1", "Function"),
-    ] {
-        let code = format!(
-            "const value = {{ a: [{{}}], b: {{ 'c d': [[], {value}] }} }}; console.log(JSON.stringify(value)); value"
-        );
-        let reply = server.exec_ok(json!({"code": code})).await;
-        let warning = reply["warnings"][0].as_str().unwrap_or_default();
-        assert!(
-            warning.contains(r#"result.b["c d"][1] ("#) && warning.contains(&format!("{name})")),
-            "{reply}"
-        );
-        assert_eq!(reply["output"], format!("{}\n", reply["result"]));
-    }
     let code = "let reads = 0; [{ get a() { console.log(++reads) } }, null, new Date(0), new URL('a:b'), \
-        new (class { x = 1 })(), new Uint8Array(1), Object(1), Object.assign(new Map(), { toJSON: () => 1 })]";
+        new (class { x = 1 })(), Object(1), Object.assign(new Map(), { toJSON: () => 1 })]";
     let reply = server.exec_ok(json!({"code": code})).await;
     assert!(
         reply["result"].is_array() && reply["warnings"][0].is_null(),

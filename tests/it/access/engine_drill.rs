@@ -114,8 +114,7 @@ impl Drill {
         bob.runs("year", "const year = new Date().getFullYear()")
             .await;
         for (name, read) in HIDDEN_READS {
-            bob.runs(name, &format!("const get = (value => () => value)({read})"))
-                .await;
+            bob.runs(name, &format!("void {read}")).await;
         }
         bob.runs("internal", INTERNAL_READS).await;
         for code in STALLING_RUNS {

@@ -147,7 +147,9 @@ pub(super) async fn has_printed(shell: &ShellNode, line: &str) -> bool {
     let running = shell.get("/api/executions?status=running").await;
     for execution in running["executions"].as_array().into_iter().flatten() {
         let id = execution["execution_id"].as_str().expect("an id");
-        if shell.get(&format!("/api/executions/{id}")).await["output"] == format!("{line}\n") {
+        let execution = shell.get(&format!("/api/executions/{id}")).await;
+        let output = execution["output"].as_str().unwrap_or_default();
+        if output.trim_end_matches('\n') == line {
             return true;
         }
     }

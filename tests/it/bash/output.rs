@@ -96,12 +96,11 @@ async fn an_unfinished_line_survives_a_timeout_and_a_cancellation() {
         return;
     }
     let shell = ShellNode::start("").await;
-    // One write, so that the first line proves that the rest has arrived.
     let script = r"/usr/bin/printf 'start\ntest_a ... '; sleep 600";
     let expected = "start\ntest_a ... \n";
     let cancel = async {
-        wait_until("the first line", async || {
-            super::failures::has_printed(&shell, "start").await
+        wait_until("the unfinished line", async || {
+            super::failures::has_printed(&shell, "start\ntest_a ... ").await
         })
         .await;
         let running = shell.get("/api/executions?status=running").await;

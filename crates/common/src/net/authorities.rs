@@ -180,7 +180,10 @@ impl ServerCertVerifier for Verifier {
             } else if fields.has_common_name(server_name) {
                 Ok(())
             } else {
-                Err(CertificateError::NotValidForName)
+                Err(CertificateError::NotValidForNameContext {
+                    expected: server_name.to_owned(),
+                    presented: Vec::new(),
+                })
             }
         };
         if fields.is_version_1 {

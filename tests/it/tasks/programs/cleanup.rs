@@ -19,7 +19,7 @@ async fn disposal_survives_a_crash_and_keeps_the_result() {
     fleet.add("n1", &["--while-waiting=overtake"]);
     let mut fixture = ProgramFixture::start(fleet).await;
     let code = format!(
-        "{} [await signal('go') as number, new Set([1])]",
+        "{} [await signal('go') as number, NaN]",
         resource("released")
     );
     let id = fixture.create(json!({"code": code, "session": "s"})).await;
@@ -31,9 +31,9 @@ async fn disposal_survives_a_crash_and_keeps_the_result() {
     fixture.crash().await;
     fixture.signal(&id, "release", json!(0)).await;
     let report = &fixture.wait_until_finished(&id).await["report"];
-    assert_eq!(report["result"], json!([7, {}]), "{report}");
+    assert_eq!(report["result"], json!([7, null]), "{report}");
     assert!(
-        report["warnings"].to_string().contains("result[1] (Set)"),
+        report["warnings"].to_string().contains("result[1] (NaN)"),
         "{report}"
     );
     assert_eq!(fixture.bank.times_performed("released"), 1);

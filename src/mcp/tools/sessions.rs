@@ -47,13 +47,13 @@ pub(super) fn definitions() -> Vec<Definition> {
         tool::<SessionBody>(
             "session_info",
             "Get a session",
-            "Returns a session's heap id and number of runs.",
+            "Returns a session's heap id and run count.",
             input(json!({ "session": text() }), &["session"]),
         ),
         tool::<CommitListBody>(
             "session_log",
             "Read a session's history",
-            "Lists a session's runs, newest first: run number, heap id, code and result.",
+            "Lists a session's runs, newest first: number, heap id, code and result.",
             input(
                 json!({
                     "session": text(),
@@ -74,7 +74,7 @@ pub(super) fn definitions() -> Vec<Definition> {
                     "session": text(),
                     "from": text(),
                     "to": { "type": "string", "default": "head" },
-                    "path": string_schema("Only files in this path or glob"),
+                    "path": text(),
                     "patch": { "type": "boolean", "description": "Include file diffs" },
                 }),
                 &["session"],
@@ -111,7 +111,7 @@ pub(super) fn definitions() -> Vec<Definition> {
         tool::<SessionBody>(
             "session_delete",
             "Delete a session",
-            "Deletes a session. Its forks are not affected.",
+            "Deletes a session, but not its forks.",
             input(json!({ "session": text() }), &["session"]),
         ),
     ]

@@ -10,7 +10,7 @@ use cluster::proto::{
     OwnedName,
 };
 use serde::Serialize;
-use service::migration::Obstacle;
+use service::migration::{Obstacle, with_engine_id};
 use tokio::signal::unix::{SignalKind, signal};
 use tonic::Request;
 
@@ -102,6 +102,9 @@ async fn migrate_and_print(
     report: &mut Report,
 ) -> Result<Exit, AdminError> {
     Box::pin(migrate_sessions(connection, report)).await?;
+    for session in &mut report.sessions {
+        session.reason = with_engine_id(&session.reason, &report.engine);
+    }
     let listed = connection
         .renewed()
         .call(ListEnginesRequest {}, async |mut client, request| {

@@ -112,6 +112,11 @@ pub enum Obstacle {
     Failed(#[from] run::Error),
 }
 
+/// Fills in the engine of the command that an obstacle's text advises. That text may come from an earlier release.
+pub fn with_engine_id(reason: &str, engine: &str) -> String {
+    reason.replace("move ENGINE", &format!("move {engine:.16}"))
+}
+
 impl Obstacle {
     /// Why a replay is not exact, without a remedy, and without anything from the session's heap.
     pub(super) fn cause(&self) -> String {

@@ -36,7 +36,7 @@ use sessions::{HeapId, SessionId};
 use stored_data::engines::{self, Engines};
 use stored_data::proposal::Proposal;
 
-pub use self::error::{Error, Obstacle};
+pub use self::error::{Error, Obstacle, with_engine_id};
 use self::replay::Replayer;
 pub use self::replay::volatile_cause;
 pub use self::response::RunResponse;

@@ -11,7 +11,7 @@ use common::caller::Owner;
 use common::util::hex;
 use runs::templates::is_python_template;
 
-use super::{Error, Migrator, Obstacle};
+use super::{Error, Migrator, Obstacle, with_engine_id};
 
 /// Maximum number of dependents of each kind that a reply names.
 const LISTED_MAX: usize = 100;
@@ -91,9 +91,7 @@ impl UsageScanner<'_> {
             let name = Name::from_stored(&session.name);
             let programs = self.state.session_programs(&session.id, 1).await?;
             let reason = self.session_reason(session, !programs.rows.is_empty());
-            // A reason has a placeholder for the engine, also where an earlier release has stored it.
-            let engine = format!("move {:.16}", hex::encode(&self.engine));
-            let reason = reason.replace("move ENGINE", &engine);
+            let reason = with_engine_id(&reason, &hex::encode(&self.engine));
             add(&mut found, name.owner(), name.plain(), &reason);
         }
         found.count = self.state.engine_counts(&self.engine).await?.sessions;

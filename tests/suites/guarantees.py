@@ -10,14 +10,16 @@ import re
 import sys
 from collections.abc import Iterator
 
-from catalog import FIRST_TIER, ROOT
+from catalog import FIRST_TIER, ROOT, TIER_SUITES
 from check import suites_of
 from rust_catalog import RULES, build_tests
 
 
 def is_python_test(name: str) -> bool:
     file, _, function = name.partition("::")
-    if not (ROOT / file).is_file() or not any(suite.part == FIRST_TIER for suite in suites_of(file)):
+    # A suite can name a whole file, or single tests in it.
+    suites = [*suites_of(file), *(suite for suite in TIER_SUITES if name in suite.tests)]
+    if not (ROOT / file).is_file() or not any(suite.part == FIRST_TIER for suite in suites):
         return False
     nodes = ast.walk(ast.parse((ROOT / file).read_text()))
     return any(isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name == function for node in nodes)

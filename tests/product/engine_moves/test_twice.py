@@ -51,4 +51,6 @@ def test_each_value_is_equal_or_named(moved, name):
     outcomes = session.judge(before, after, notice)
     counts.update(outcomes.values())
     assert not {key: (before[key], after.get(key)) for key, outcome in outcomes.items() if outcome == "different"}, notice
-    assert set(re.findall(r"(?:define them again: |\), )`([^`]+)`", notice)) == set(session.case.get("absent", [])), notice
+    # An exact replay loses nothing, and leaves no notice.
+    expected = session.case.get("absent", []) if notice else []
+    assert set(re.findall(r"(?:define them again: |\), )`([^`]+)`", notice)) == set(expected), notice

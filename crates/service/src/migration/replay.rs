@@ -51,6 +51,21 @@ fn volatile_expression(code: &str) -> Option<&'static str> {
         .find(|expression| code.contains(expression))
 }
 
+/// Whether `code` seems to assign to `process.env`. Engines up to 0.7.0 kept the value's type there, and ignored `TZ`.
+fn assigns_environment(code: &str) -> bool {
+    let is_in_key =
+        |character: char| character.is_alphanumeric() || "_$.[]'\"`".contains(character);
+    let mut uses = code.split("process.env").skip(1);
+    code.contains("assign(process.env")
+        || uses.any(|rest| {
+            let operator = rest.trim_start_matches(is_in_key).trim_start();
+            let value = operator
+                .trim_start_matches(['?', '|', '+'])
+                .strip_prefix('=');
+            value.is_some_and(|value| !value.starts_with('='))
+        })
+}
+
 /// Why the replay of `code` may have stored other values than the original run, as a predicate such as "uses `Date.now`".
 pub fn volatile_cause(code: &str, read_clock_or_random: Option<bool>) -> Option<String> {
     match (volatile_expression(code), read_clock_or_random) {
@@ -59,7 +74,8 @@ pub fn volatile_cause(code: &str, read_clock_or_random: Option<bool>) -> Option<
         (None, None) => Some(
             "was replayed by a version that does not track clocks and random numbers".to_owned(),
         ),
-        (None, Some(false)) => None,
+        (None, Some(false)) => assigns_environment(code)
+            .then(|| "assigns to `process.env`, which engines treat differently".to_owned()),
     }
 }
 

@@ -43,19 +43,20 @@ function listFiles() {
   return paths;
 }
 
-/** Returns the names of what was left out. An older engine may have ignored `TZ`. @param {[string, string][]} entries @param {string} zone */
+/** Returns the names of what was left out. An older engine may have ignored `TZ`, and kept values that are not strings. @param {[string, any][]} entries @param {string} zone */
 function restoreEnvironment(entries, zone) {
-  const { TZ, ...others } = Object.fromEntries(entries);
+  const omitted = entries.filter(([, value]) => typeof value !== "string").map(([name]) => `process.env.${name}`);
+  const { TZ, ...others } = Object.fromEntries(entries.filter(([, value]) => typeof value === "string"));
   Object.assign(process.env, others);
-  if (TZ === undefined) return [];
+  if (TZ === undefined) return omitted;
   try {
     process.env.TZ = TZ;
-    if (zoneMark() === zone) return [];
+    if (zoneMark() === zone) return omitted;
   } catch {
     // It names no zone.
   }
   delete process.env.TZ;
-  return ["process.env.TZ"];
+  return [...omitted, "process.env.TZ"];
 }
 
 /** Makes a variable's stale descriptor fail, instead of reaching a file that is opened later. @param {number[]} descriptors */

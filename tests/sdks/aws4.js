@@ -14,4 +14,5 @@ for (const key of keys) {
   const response = await fetch(`http://${request.host}${request.path}`, request);
   signers.push(await response.text());
 }
-if (`${signers}` !== "id-of-the-node,id-of-code") throw new Error(`signed by ${signers}`);
+// The server names the key whose signature it has verified, and the node redacts its own in the response.
+if (`${signers}` !== `${env.AWS_ACCESS_KEY_ID},id-of-code`) throw new Error(`signed by ${signers}`);

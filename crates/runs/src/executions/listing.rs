@@ -12,7 +12,7 @@ use super::remote::Remote;
 use super::{Executions, location};
 use crate::run::{Error, Execution, ExecutionList, ListCursor, ListPage, Status};
 
-/// The list of all nodes goes on without a node that takes longer.
+/// A node that does not answer within this time is reported as missing.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Which executions to list.

@@ -48,9 +48,10 @@ impl ClientFollower {
 impl Runs {
     /// Returns the function that adapts an event for the other nodes. An older one ends a stream at [`Event::Partial`].
     pub fn event_for_peers(&self) -> fn(Event) -> Option<Event> {
-        match self.inner.require_feature(Feature::PartialOutput) {
-            Ok(()) => Some,
-            Err(_) => Event::without_partials,
+        let cluster = self.inner.cluster.as_ref();
+        match cluster.and_then(|cluster| cluster.state().member_below(Feature::PartialOutput)) {
+            None => Some,
+            Some(_) => Event::without_partials,
         }
     }
 
@@ -108,7 +109,6 @@ impl Runs {
         if request.task.is_some() || request.replay_journal.is_some() {
             return Ok(());
         }
-        self.inner.require_feature(Feature::ClientTools)?;
         for capability in self.capabilities() {
             if let Some(tool) = capability
                 .strip_prefix(SERVER_PREFIX)

@@ -10,7 +10,7 @@ use base::names::Writer;
 use cluster::node::{Cluster, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::{MarkRun, Reason, RunMarker};
-use cluster::state::{Feature, KEY_TTL_MS};
+use cluster::state::KEY_TTL_MS;
 use egress::{BeforeCalls, CallRecord, Failure, FailureCode};
 use futures::FutureExt as _;
 use sessions::phases::{Phase, PhaseTimer};
@@ -101,7 +101,6 @@ pub(super) struct MarkerWriter {
     digest: Digest,
     alias_scope: Option<Vec<u8>>,
     replaces: Option<ExecutionId>,
-    is_required: bool,
     timeout_ms: u64,
     key_ttl_ms: u64,
     phases: Arc<PhaseTimer>,
@@ -129,7 +128,6 @@ impl MarkerWriter {
             digest: *digest,
             alias_scope: reusable_name(request).map(|name| alias_scope(name, digest)),
             replaces: routing.replaces_marker,
-            is_required: routing.requires_marker,
             timeout_ms: context.limits.run.timeout.as_millis() as u64,
             key_ttl_ms: match key.scope {
                 Some(_) => KEY_TTL_MS,
@@ -162,14 +160,6 @@ impl MarkerWriter {
         call: CallRecord,
         cancel: CancellationToken,
     ) -> Result<(), Failure> {
-        let is_supported = self.is_required
-            || self
-                .cluster
-                .state()
-                .all_members_support(Feature::RunMarkers);
-        if !is_supported && self.outcome.get().is_none() {
-            return Ok(());
-        }
         let start = || {
             let (sender, receiver) = watch::channel(None);
             let writer = Arc::clone(&self);

@@ -115,8 +115,6 @@ impl Inner {
     /// Resolves the limits of a Python request, and checks that this node may run it. [`PythonError::Off`] implies that
     /// the request is otherwise valid.
     pub(super) fn python_limits(&self, request: &ExecutionRequest) -> Result<Limits, Error> {
-        // An older member can decode neither the forwarded request nor the task.
-        self.require_feature(cluster::state::Feature::Python)?;
         let limits = if [PYTHON_SETUP_CODE, PYTHON_PRELOAD_CODE].contains(&request.code.as_str()) {
             // A replay of a template's build needs as much as the build had.
             Limits::python_setup(&self.config)

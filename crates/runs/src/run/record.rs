@@ -544,13 +544,7 @@ impl ExecutionRecord {
 
     /// Why the run must be discarded, if it could not commit its marker.
     pub fn marker_error(&self) -> Option<Error> {
-        let error = self.context.marker.as_ref()?.outcome()?.err()?;
-        // A run that began during an upgrade may have made earlier calls without a marker.
-        Some(if self.called_out() {
-            sessions::Error::MayHaveCalled.into()
-        } else {
-            error
-        })
+        self.context.marker.as_ref()?.outcome()?.err()
     }
 
     /// Whether the run committed its marker, and then ended without a result.

@@ -290,19 +290,6 @@ impl Runs {
         }
         self.check_client_tools(request)?;
         super::data_link::check_request(self, request)?;
-        let uses_tmp = request.files.as_ref().is_some_and(|files| files.uses_tmp());
-        if uses_tmp || request.script.is_some() {
-            self.inner
-                .require_feature(cluster::state::Feature::CommandOptions)?;
-        }
-        if request.separates_console_output() {
-            self.inner
-                .require_feature(cluster::state::Feature::ConsoleStreams)?;
-        }
-        if request.files.as_ref().is_some_and(|files| files.moves()) {
-            self.inner
-                .require_feature(cluster::state::Feature::FileMoves)?;
-        }
         match request.language {
             Language::Bash => self.inner.script_limits(request),
             Language::Python => self.inner.python_limits(request),

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use cluster::proto::TaskCallsOut;
 use cluster::proto::command::Kind;
-use cluster::state::Feature;
 use common::caller::Caller;
 use egress::{BeforeCalls, Failure, FailureCode, TaskLease};
 use futures::FutureExt as _;
@@ -37,11 +36,6 @@ impl Inner {
             connection: String::new(),
         });
         let recorded = async move {
-            // A 0.1.0 member would stop at the command. Check when the call is made: the upgrade may have finished
-            // since the task began.
-            if !cluster.state().all_members_support(Feature::Egress) {
-                return Ok(());
-            }
             let caller = Caller::anonymous_admin();
             let proposed = Proposal::internal(&cluster, command, caller.deadline()).send();
             let why = match proposed.await.map(|committed| committed.result) {

@@ -121,7 +121,7 @@ impl ExecutionRequest {
                 .is_some_and(|script| script.separate_output)
     }
 
-    /// The role that decides which optional features the run may use. Older nodes and tasks do not record one.
+    /// The role that decides which optional features the run may use. Tasks of early releases have none.
     pub fn role(&self) -> Role {
         match self.role {
             Some(role) => role,

@@ -67,15 +67,6 @@ impl RunFileRequest {
         changes.any(|change| matches!(change.kind, super::ChangeKind::Move { .. }))
     }
 
-    /// Whether any path is in `/tmp`, which older nodes reject.
-    pub(crate) fn uses_tmp(&self) -> bool {
-        let changed = self.uploaded.changes.iter().map(|change| &change.path);
-        changed
-            .chain(self.inline.keys())
-            .chain(&self.returned)
-            .any(FilePath::is_in_tmp)
-    }
-
     /// The name of a field that has a path which was given as one in `/mnt/data`.
     pub(crate) fn field_with_data_directory(&self) -> Option<&'static str> {
         if self.inline.keys().any(FilePath::was_in_data_directory) {

@@ -1,6 +1,5 @@
 //! `bash` runs: their limits and their replies.
 
-use cluster::state::Feature;
 use common::config::CommandsConfig;
 use common::error_code::{CallerError, ErrorCode};
 use common::util::shorten;
@@ -102,20 +101,6 @@ impl ExecutionRequest {
 }
 
 impl Inner {
-    /// Fails while a member of the cluster lacks a feature.
-    pub(in crate::run) fn require_feature(&self, feature: Feature) -> Result<(), Error> {
-        let older = self
-            .cluster
-            .as_ref()
-            .and_then(|cluster| cluster.state().member_below(feature));
-        match older {
-            Some(node) => {
-                Err(sessions::Error::from(cluster::node::ProposeError::OlderMember { node }).into())
-            }
-            None => Ok(()),
-        }
-    }
-
     /// Checks that this node may run a script for the request's caller, and resolves its limits. The timeout has the
     /// bounds of `[commands]`.
     pub(in crate::run) fn script_limits(
@@ -138,13 +123,12 @@ impl Inner {
         &self,
         request: &ExecutionRequest,
     ) -> Result<Limits, Error> {
-        self.require_feature(Feature::Commands)?;
         // A replay has no session, and takes the processes from its journal.
-        if request.keeps_processes() && request.replay_journal.is_none() {
-            if !matches!(request.target, Some(Target::Session(_))) {
-                return Err(CommandsError::KeepingNeedsSession.into());
-            }
-            self.require_feature(Feature::KeptProcesses)?;
+        if request.keeps_processes()
+            && request.replay_journal.is_none()
+            && !matches!(request.target, Some(Target::Session(_)))
+        {
+            return Err(CommandsError::KeepingNeedsSession.into());
         }
         let bounds = |config: &CommandsConfig| {
             [config.timeout, config.timeout_max].map(|timeout| timeout.as_millis() as u64)

@@ -6,7 +6,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cluster::proto::{FinishTask, SessionHold, TaskStep};
-use cluster::state::Feature;
 use common::util::clock::now_ms;
 use futures::FutureExt as _;
 use sessions::{Attempt, Error, HeapId, Reply, Scope, SessionLock};
@@ -143,14 +142,7 @@ impl Program<'_> {
 
     /// Decides whether the session's other runs wait for the program after this step.
     fn session_hold(&mut self, waits: &TaskStep) -> Option<SessionHold> {
-        let is_in_session = matches!(self.guard.record.context.origin, Some(Scope::Session(_)));
-        if !is_in_session
-            || !self
-                .inbox
-                .cluster
-                .state()
-                .all_members_support(Feature::SessionHolds)
-        {
+        if !matches!(self.guard.record.context.origin, Some(Scope::Session(_))) {
             return None;
         }
         let now_ms = now_ms();
@@ -170,13 +162,7 @@ impl Program<'_> {
 
     /// The capabilities that a node needs to resume the program: the MCP servers that it has called here.
     fn required_capabilities(&self, table: &PendingCallTable) -> Vec<String> {
-        if table.called_servers.is_empty()
-            || !self
-                .inbox
-                .cluster
-                .state()
-                .all_members_support(Feature::Approvals)
-        {
+        if table.called_servers.is_empty() {
             return Vec::new();
         }
         let inner = Arc::clone(&self.guard.inner);

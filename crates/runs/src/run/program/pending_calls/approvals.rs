@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use cluster::proto::{ApprovalDecision, TaskApproval};
-use cluster::state::Feature;
 use egress::FailureCode;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -118,7 +117,6 @@ impl PendingCallTable {
         }
         if call.approval.is_some()
             || matches!(call.stage, Stage::Live { .. })
-            || self.approval_refusal().is_some()
         {
             return false;
         }
@@ -126,18 +124,6 @@ impl PendingCallTable {
         request
             .map(|request| call.require_approval(request))
             .is_some()
-    }
-
-    /// Why a call cannot wait for approval in this cluster, if there is a reason.
-    pub(super) fn approval_refusal(&self) -> Option<(FailureCode, String)> {
-        let message = "nothing was sent: the call needs approval, which a node of an older version does not support; \
-                       finish the cluster's upgrade";
-        let is_supported = self
-            .inbox
-            .cluster
-            .state()
-            .all_members_support(Feature::Approvals);
-        (!is_supported).then(|| (FailureCode::OlderMember, message.to_owned()))
     }
 
     /// The approvals that the next step lists. Calls beyond [`OPEN_MAX`] are listed as earlier ones are decided.

@@ -21,7 +21,7 @@ pub(super) async fn before_write(
     let marking = table
         .upgrade()
         .map(|table| PendingCalls(table).table().begin_marking(&connection));
-    match marking.transpose()? {
+    match marking {
         Some(Marking::Done) => return Ok(()),
         Some(Marking::Due {
             inbox,
@@ -57,30 +57,21 @@ enum Marking {
 }
 
 impl PendingCallTable {
-    fn begin_marking(&mut self, connection: &str) -> Result<Marking, Failure> {
+    fn begin_marking(&mut self, connection: &str) -> Marking {
         if self.to_code.is_none() {
-            return Ok(Marking::AfterStep);
+            return Marking::AfterStep;
         }
         if self.connections_in_doubt.contains(connection) {
-            return Ok(Marking::Done);
-        }
-        if !self
-            .inbox
-            .cluster
-            .state()
-            .all_members_support(Feature::ConnectionWrites)
-        {
-            let message = "nothing was sent: a node of an older version could repeat a task's write to a TCP connection; finish the upgrade";
-            return Err(Failure::new(FailureCode::OlderMember, message));
+            return Marking::Done;
         }
         if !self.has_step {
             self.deliver(Frame::Pause(Pause {}));
-            return Ok(Marking::AfterStep);
+            return Marking::AfterStep;
         }
-        Ok(Marking::Due {
+        Marking::Due {
             inbox: Box::new(self.inbox.clone()),
             planned_steps: self.planned_steps,
-        })
+        }
     }
 
     /// Whether a parked program is woken for its connections, and returns to the node that has them.

@@ -266,10 +266,6 @@ impl PendingCallTable {
             return Ok(());
         }
         if let Some(request) = self.approval_request(&call) {
-            if let Some((code, why)) = self.approval_refusal() {
-                self.deliver(Frame::Answer(failed_answer(id, code, why)));
-                return Ok(());
-            }
             stage = Stage::Due;
             call.require_approval(request);
         }

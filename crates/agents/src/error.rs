@@ -4,6 +4,7 @@ use cluster::node::{ProposeError, ReadError};
 use cluster::proto::{Reason, Refused};
 use cluster::state::StoreError;
 use common::error_code::{CallerError, ErrorCode};
+use common::old_engine::EngineCapability;
 use models::ModelError;
 use runs::{files, run};
 use stored_data::internal_error::{BrokenInvariant, RecordError};
@@ -94,10 +95,7 @@ pub enum Error {
     )]
     WorkspaceLost,
     /// The template's engine cannot hold or commit a project.
-    #[error(
-        "the template {name:?} is in an older engine that cannot work on a project: run `mcp-v8 template rebuild \
-         {name}`, or start the agent with an empty `template`"
-    )]
+    #[error("{}", EngineCapability::Projects.missing_in_template(.name))]
     OldTemplate {
         /// The template's name.
         name: String,

@@ -8,4 +8,5 @@ pub mod fair_semaphore;
 pub mod forwarding;
 pub mod hint;
 pub mod net;
+pub mod old_engine;
 pub mod util;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use cluster::state::Feature;
 use common::caller::Owner;
 use common::error_code::{CallerError, ErrorCode};
+use common::old_engine::{EngineCapability, NOTHING_RAN};
 use worker_protocol::Language;
 
 use super::commit::language_of;
@@ -53,10 +54,7 @@ pub enum PythonError {
         reason: Arc<str>,
     },
     /// The heap's engine predates Python.
-    #[error(
-        "the session or template runs in an older engine, which has no Python; use a new session, or run `mcp-v8 \
-         session migrate SESSION` or `mcp-v8 template rebuild NAME`"
-    )]
+    #[error("{}", EngineCapability::Python.missing())]
     OldEngine,
 }
 
@@ -71,7 +69,7 @@ impl CallerError for PythonError {
 
     fn hint(&self) -> Option<&'static str> {
         match self {
-            Self::OldEngine => Some("nothing ran, and nothing was changed"),
+            Self::OldEngine => Some(NOTHING_RAN),
             _ => super::hint(self.code()),
         }
     }

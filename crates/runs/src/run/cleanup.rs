@@ -7,10 +7,6 @@ use super::Status;
 pub const SKIPPED_CLEANUP_WARNING: &str = "the code was stopped, so any pending `finally` block or `using` disposal was \
     skipped; check for external resources that it has not released";
 
-/// The warning for a `using` declaration on an engine up to 0.4.0.
-pub(super) const OLD_ENGINE_WARNING: &str = "this run's engine is too old to dispose of a `using` declaration at the top \
-    level; put any such declaration in a block, or run `mcp-v8 session migrate`";
-
 /// The clean-up constructs that code appears to contain.
 #[derive(Clone, Copy, Default)]
 pub struct CleanupSyntax {

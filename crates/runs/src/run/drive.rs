@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::fair_semaphore::FairPermit;
+use common::old_engine::EngineCapability;
 use futures::future::BoxFuture;
 use sessions::Scope;
 use sessions::phases::Phase;
@@ -115,7 +116,7 @@ impl FinishGuard {
                 warnings.push(super::python::slow_start_warning());
             }
             if limits.is_python && done.python_glue_revision == 0 && !is_paused {
-                warnings.push(super::python::OLD_GLUE_WARNING.to_owned());
+                warnings.push(EngineCapability::PythonFixes.missing().to_owned());
             }
             random_state_packages = sessions::bounded_package_names(&done.random_state_packages);
             let bytes_max = limits.run.result_bytes_max;
@@ -124,7 +125,7 @@ impl FinishGuard {
                 .deliver(done, bytes_max, is_in_session, &mut warnings)
                 .await?;
             if self.record.context.cleanup.has_using && !done.supports_top_level_using {
-                warnings.push(super::cleanup::OLD_ENGINE_WARNING.to_owned());
+                warnings.push(EngineCapability::TopLevelUsing.missing().to_owned());
             }
             // An older engine has run nothing, and a commit would put the script into the session's history.
             if limits.script_timeout_ms_max.is_some() {

@@ -27,11 +27,6 @@ pub(super) fn slow_start_warning() -> String {
     )
 }
 
-/// The warning for a heap whose glue has known faults. Neither an upgrade nor a replay replaces that glue.
-pub(super) const OLD_GLUE_WARNING: &str = "this session or its template began in mcp-v8 0.5.0 or earlier, whose Python can \
-    use the wrong file in large trees, return wrong NumPy integers, and crash in concurrent tasks. Start a new Python \
-    session, and copy the files with `mcp-v8 session cp OLD: NEW:`. If you have your own template, create it again first";
-
 /// The limits of a Python run whose request has no overrides. They lie between the configured defaults and maximums.
 ///
 /// The heap and ArrayBuffer limits are not raised: they apply to the whole session, in which JavaScript must still fit.

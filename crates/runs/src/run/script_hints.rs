@@ -2,12 +2,10 @@
 
 use common::error_code::ErrorCode;
 use common::hint::Hint;
+use common::old_engine::EngineCapability;
 use worker_protocol::ScriptError;
 
 use super::StoredReply;
-
-const MIGRATE_HINT: &str = "this session runs in the engine of 0.1.0, which lacks this feature: run \
-                       `mcp-v8 session migrate SESSION` to move it to the current engine";
 
 /// Returns a hint if the script error is a common mistake.
 pub(super) fn hint(error: &ScriptError) -> Option<&'static str> {
@@ -16,14 +14,11 @@ pub(super) fn hint(error: &ScriptError) -> Option<&'static str> {
     if message.starts_with("import and export are not available")
         || message.ends_with("modules are not available here")
     {
-        return Some(MIGRATE_HINT);
+        return Some(EngineCapability::Modules.missing());
     }
     // The same holds for the engines before commands existed.
     if message.contains("there are no other programs") {
-        return Some(
-            "this session runs in an older engine, which has no commands: run `mcp-v8 session migrate SESSION`, on a \
-             node with --allow-commands",
-        );
+        return Some(EngineCapability::Commands.missing());
     }
     match error.name.as_str() {
         "ReferenceError" if message == "Worker is not defined" => Some(
@@ -64,10 +59,7 @@ pub(super) fn add_tools_hint(reply: &mut StoredReply, features_json: &str) {
     }
     let features: serde_json::Value = serde_json::from_str(features_json).unwrap_or_default();
     let hint = match features.get("tools") {
-        Some(_) => {
-            "this session runs in an older engine, which cannot call tools: run `mcp-v8 session migrate SESSION` to \
-             move it to the current engine"
-        }
+        Some(_) => EngineCapability::Tools.missing(),
         None if features.get("tools_skipped").is_some() => {
             "the node has skipped all of its MCP servers: its log and `mcp-v8 admin status` say what to correct"
         }
@@ -138,7 +130,7 @@ fn is_missing_host_path(message: &str) -> bool {
 
 fn undefined_name_hint(name: &str) -> Option<&'static str> {
     Some(match name {
-        name if is_newer_than_0_1_0(name) => MIGRATE_HINT,
+        name if is_newer_than_0_1_0(name) => EngineCapability::Globals.missing(),
         "fs" | "path" | "os" | "util" | "assert" | "EventEmitter" => {
             "import it first, as in `import path from \"node:path\"`"
         }

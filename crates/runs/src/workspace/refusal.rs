@@ -2,6 +2,7 @@
 
 use common::error_code::{CallerError, ErrorCode};
 use common::hint::Hint;
+use common::old_engine::EngineCapability;
 use serde::Deserialize;
 
 use super::FilePath;
@@ -40,16 +41,10 @@ pub enum Refusal {
         why: String,
     },
     /// The worker returned no valid response about files.
-    #[error(
-        "cannot access the session's files: either the session runs in the engine of 0.1.0, which has none (run \
-         `mcp-v8 session migrate SESSION`), or its code has replaced globals that `node:fs` needs"
-    )]
+    #[error("{}", EngineCapability::Files.missing())]
     NoFiles,
     /// The worker returned no valid response to a move.
-    #[error(
-        "the session runs in the engine of 0.6.0 or earlier, in which only code can move a file; run \
-         `mcp-v8 session migrate SESSION`, or `fs.renameSync` in the session"
-    )]
+    #[error("{}", EngineCapability::FileMoves.missing())]
     NoMoves,
 }
 
@@ -121,9 +116,7 @@ impl CallerError for Refusal {
             Self::Kind { .. } => "remove the conflicting file or directory, or use another path",
             Self::Changed { .. } => "read the file again, then retry if the change still applies",
             Self::Full { .. } => "remove unneeded files, for example with `fs.rmSync`",
-            Self::NoFiles | Self::NoMoves => {
-                "`mcp-v8 session migrate SESSION` moves the session to the server's current engine"
-            }
+            Self::NoFiles | Self::NoMoves => return None,
         })
     }
 }

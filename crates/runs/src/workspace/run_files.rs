@@ -61,7 +61,7 @@ impl RunFileRequest {
             .sum()
     }
 
-    /// Whether any change is a move, which older nodes and engines lack.
+    /// Whether any change is a move, which older engines lack.
     pub(crate) fn moves(&self) -> bool {
         let mut changes = self.uploaded.changes.iter();
         changes.any(|change| matches!(change.kind, super::ChangeKind::Move { .. }))

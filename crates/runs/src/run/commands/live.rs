@@ -8,6 +8,7 @@ use bytes::Bytes;
 use commands::checkout::{ChangedNames, Changes, Checkout, CheckoutKey, Tree};
 use commands::{BeforeConnect, CommandSpec, RunningCommand, SpawnError};
 use common::caller::{Identity, Owner};
+use common::old_engine::EngineCapability;
 use egress::{CallContext, CallLogEntry};
 use futures::FutureExt as _;
 use serde_json::json;
@@ -248,9 +249,11 @@ impl LiveCommands {
     pub fn require_options_support(&self) -> Result<(), CommandsError> {
         let state = self.state();
         match &state.script {
-            Some(script) if !script.is_acknowledged => Err(CommandsError::OptionsUnsupported),
+            Some(script) if !script.is_acknowledged => {
+                Err(CommandsError::OldEngine(EngineCapability::ScriptOptions))
+            }
             Some(script) if script.options.keep_processes && !state.has_opened_script => {
-                Err(CommandsError::KeepingUnsupported)
+                Err(CommandsError::OldEngine(EngineCapability::KeptProcesses))
             }
             _ => Ok(()),
         }

@@ -2,6 +2,7 @@
 
 use common::config::CommandsConfig;
 use common::error_code::{CallerError, ErrorCode};
+use common::old_engine::{EngineCapability, NOTHING_RAN};
 use common::util::shorten;
 use serde::Deserialize;
 use sessions::Target;
@@ -28,24 +29,9 @@ pub enum CommandsError {
     /// The caller's role is not listed in the configuration.
     #[error("your role may not run commands; an operator can add it to `roles` of [commands]")]
     Forbidden,
-    /// The session's engine predates commands.
-    #[error(
-        "cannot run the command: either the session runs in an older engine, which has no commands (run `mcp-v8 \
-         session migrate SESSION`), or its code has replaced globals that the built-in modules need"
-    )]
-    OldEngine,
-    /// The session's engine predates the options of `bash` runs.
-    #[error(
-        "the session or template runs in an older engine, which does not support `stdin`, `env`, `cwd` and \
-         `separate_output`; run `mcp-v8 session migrate SESSION`, or rebuild the template"
-    )]
-    OptionsUnsupported,
-    /// The session's engine predates kept processes.
-    #[error(
-        "the session runs in an older engine, which does not support `keep_processes`; use a new session, or run \
-         `mcp-v8 session migrate SESSION`"
-    )]
-    KeepingUnsupported,
+    /// The engine lacks commands, or a feature of them.
+    #[error("{}", .0.missing())]
+    OldEngine(EngineCapability),
     /// The operator has turned kept processes off.
     #[error(
         "this node keeps no processes, because `background-sessions` of [commands] is 0; omit `keep_processes`"
@@ -62,9 +48,7 @@ impl CallerError for CommandsError {
             Self::Off | Self::KeepingOff => ErrorCode::CommandsOff,
             Self::KeepingNeedsSession => ErrorCode::InvalidRequest,
             Self::Forbidden => ErrorCode::Forbidden,
-            Self::OldEngine | Self::OptionsUnsupported | Self::KeepingUnsupported => {
-                ErrorCode::EngineUnavailable
-            }
+            Self::OldEngine(_) => ErrorCode::EngineUnavailable,
         }
     }
 
@@ -73,9 +57,7 @@ impl CallerError for CommandsError {
     }
 
     fn hint(&self) -> Option<&'static str> {
-        (*self == Self::OldEngine).then_some(
-            "`mcp-v8 session migrate SESSION` moves the session to the server's current engine",
-        )
+        matches!(self, Self::OldEngine(_)).then_some(NOTHING_RAN)
     }
 }
 
@@ -157,7 +139,8 @@ impl ScriptOutcome {
             .handed
             .as_ref()
             .and_then(|report| report.script_outcome.as_deref());
-        serde_json::from_str(json.unwrap_or_default()).map_err(|_| CommandsError::OldEngine)
+        serde_json::from_str(json.unwrap_or_default())
+            .map_err(|_| CommandsError::OldEngine(EngineCapability::Commands))
     }
 
     /// `run_warnings` are those that the worker has raised beside the script's, such as the loss of kept processes.

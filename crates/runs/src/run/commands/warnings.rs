@@ -1,6 +1,7 @@
 //! The warnings about files that a run or its commands have lost, and about servers.
 
 use commands::checkout::Changes;
+use common::old_engine::EngineCapability;
 
 use super::kept::{KeptProcess, distinct_names};
 use crate::diff::quoted_path;
@@ -26,9 +27,9 @@ impl CommandWarnings {
     pub fn add_temporary_files(&mut self, paths: &[String]) {
         if !paths.is_empty() {
             self.add(format!(
-                "the command's files in /tmp and the home directory were discarded, including {}, because the \
-                 session runs in an older engine. Write to /workspace, or run `mcp-v8 session migrate SESSION`",
-                path_list(paths)
+                "the command's temporary files were discarded, including {}, because {}",
+                path_list(paths),
+                EngineCapability::PersistentTmp.missing()
             ));
         }
     }

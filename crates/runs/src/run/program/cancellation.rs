@@ -1,5 +1,6 @@
 //! Decides which side effects a cancelled program may have, and reports the refused ones.
 
+use common::old_engine::EngineCapability;
 use egress::{Failure, FailureCode};
 use serde::{Deserialize, Serialize};
 use worker_protocol::Origin;
@@ -8,8 +9,6 @@ use worker_protocol::Origin;
 const CALLS_NAMED_MAX: usize = 20;
 
 const RULE: &str = "only `finally`, `using` and `with` can have side effects; move clean-up there";
-const OLDER_ENGINE_RULE: &str = "an engine of mcp-v8 0.7.0 or earlier can have no side effects, even in its clean-up; \
-    clean up yourself, and use a new or migrated session for later tasks";
 
 /// What a step stores about the program's cancellation.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -48,8 +47,13 @@ impl CancellationGuard {
     pub fn warning(&self) -> Option<String> {
         (!self.refused.is_empty()).then(|| {
             let more = if self.has_more { ", and more" } else { "" };
+            let link = if self.is_engine_older {
+                ", because"
+            } else {
+                ". In a cancelled task,"
+            };
             format!(
-                "these calls came after the cancellation and were not sent: {}{more}. In a cancelled task, {}",
+                "these calls came after the cancellation and were not sent: {}{more}{link} {}",
                 self.refused.join(", "),
                 self.rule()
             )
@@ -58,7 +62,7 @@ impl CancellationGuard {
 
     fn rule(&self) -> &'static str {
         if self.is_engine_older {
-            OLDER_ENGINE_RULE
+            EngineCapability::CancellationCleanup.missing()
         } else {
             RULE
         }

@@ -115,9 +115,7 @@ impl PendingCallTable {
         if !is_own {
             call.approval = None;
         }
-        if call.approval.is_some()
-            || matches!(call.stage, Stage::Live { .. })
-        {
+        if call.approval.is_some() || matches!(call.stage, Stage::Live { .. }) {
             return false;
         }
         let request = self.approval_request(call);

@@ -36,6 +36,7 @@ mod keys;
 mod live;
 mod locality;
 mod markdown;
+mod migration;
 mod nodes;
 mod observe;
 mod open_webui;
@@ -92,6 +93,7 @@ fn routes() -> OpenApiRouter<Services> {
         .merge(sessions::routes())
         .merge(session_creation::routes())
         .merge(forks::routes())
+        .merge(migration::routes())
         .merge(inspection::routes())
         .merge(files::routes())
         .merge(ports::routes())

@@ -145,7 +145,7 @@ fn split_help(arg: &Arg) -> (String, String) {
 }
 
 fn commands(command: &Command, name: &str, page: &mut String) {
-    for one in command.get_subcommands() {
+    for one in command.get_subcommands().filter(|one| !one.is_hide_set()) {
         let name = format!("{name} {}", one.get_name());
         let about = one.get_about().map(|about| line(&about.to_string()));
         *page += &row(&[&format!("`{name}`"), &about.unwrap_or_default()]);

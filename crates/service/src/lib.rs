@@ -5,7 +5,7 @@
 //! * `access`: authentication with API keys or an issuer's tokens.
 //! * `erasure`: erases an owner, a session or a task from all nodes and the bucket; `cache_eraser`: from this node's
 //!   executions, processes and caches.
-//! * `migration`: moves an engine's sessions to this node's engine by replaying them.
+//! * `migration`: moves sessions to this node's engine.
 //! * `memory_advice`: says when the node has too little memory.
 //! * `chats`: the sessions of Open WebUI's chats; `steps`: the code steps of Dify's workflows.
 //! * `id_prefix`: expands abbreviated task and agent ids.

@@ -48,7 +48,6 @@ with_shared_fields! {
         #[schemars(skip)]
         pub tools: Option<Vec<ClientTool>>,
         /// The heap of an earlier run whose recorded replies answer this run's external calls, so that nothing is sent.
-        /// `mcp-v8 session migrate` uses this to replay runs.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(min_length = 64, max_length = 64)]
         pub replies_of: Option<String>,

@@ -504,13 +504,12 @@ pub enum EnginesCommand {
         #[arg(long, conflicts_with_all = ["carry_values", "sweep_percent"])]
         stop: bool,
     },
-    /// Move all owners' sessions from an engine to the endpoint's engine, and list what remains; safe to repeat
+    /// Removed: use `move`
+    #[command(hide = true)]
     Migrate {
-        #[arg(value_name = "ENGINE")]
-        engine: String,
-        /// List what cannot be replayed, without running code or changing a session
-        #[arg(long)]
-        dry_run: bool,
+        /// Ignored
+        #[arg(allow_hyphen_values = true)]
+        arguments: Vec<String>,
     },
     /// Retire an engine permanently, so that no session can run in it
     Retire {

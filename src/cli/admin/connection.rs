@@ -87,15 +87,6 @@ impl Connection {
         })
     }
 
-    /// The same connection with a new deadline, for each step of a command that has no overall time limit.
-    pub fn renewed(&self) -> Self {
-        Self {
-            endpoints: self.endpoints.clone(),
-            patience: Patience::new(self.timeout),
-            timeout: self.timeout,
-        }
-    }
-
     /// The channels, in command-line order.
     pub fn channels(&self) -> impl Iterator<Item = PeerChannel> {
         self.endpoints.iter().map(|(_, channel)| channel.clone())

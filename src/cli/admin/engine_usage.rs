@@ -18,7 +18,7 @@ const PRINTED_MAX: usize = 10;
 #[derive(Serialize)]
 pub struct EngineUsage {
     pub sessions: Dependents,
-    pub tags: Dependents,
+    tags: Dependents,
     templates: Dependents,
     pub tasks: Dependents,
     /// `status` reports this beside the dependents.
@@ -41,7 +41,7 @@ struct Dependent {
 }
 
 impl EngineUsage {
-    /// Asks one node after another. Nodes up to 0.5.0 cannot answer, nor can a node without a leader.
+    /// Asks one node after another. A node without a leader cannot answer.
     pub async fn fetch(channels: impl Iterator<Item = PeerChannel>, engine: &str) -> Option<Self> {
         Self::fetch_within(channels, engine, TIMEOUT).await
     }
@@ -90,7 +90,7 @@ impl EngineUsage {
 
 impl Dependents {
     /// One line for each of the first dependents. `kind` is a singular noun.
-    pub fn lines(&self, kind: &str) -> Vec<String> {
+    fn lines(&self, kind: &str) -> Vec<String> {
         let printed = self.listed.iter().take(PRINTED_MAX);
         let mut lines: Vec<_> = printed
             .map(

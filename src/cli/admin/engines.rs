@@ -270,8 +270,8 @@ pub async fn retire(
     let unstarted = usage.map_or(0, |usage| usage.tasks.count.saturating_sub(programs));
     if unstarted > 0 {
         obstacles.push(format!(
-            "{unstarted} tasks or schedules start in engine {engine} and would fail: `mcp-v8 admin engines migrate \
-             {engine}` lists them; cancel them, or use --force"
+            "{unstarted} tasks or schedules start in engine {engine} and would fail: `mcp-v8 admin status` lists \
+             them; cancel them, or use --force"
         ));
     }
     let templates: u64 = used.clone().map(|it| it.templates).sum();
@@ -285,7 +285,7 @@ pub async fn retire(
         let names = session_list(used.flat_map(|engine| &engine.session_names), sessions);
         obstacles.push(format!(
             "{sessions} sessions use engine {engine} and would become unusable{names}: run `mcp-v8 admin engines \
-             migrate {engine}`, delete them, or use --force"
+             move {engine} --carry-values`, delete them, or use --force"
         ));
     }
     if !obstacles.is_empty() && !force {
@@ -296,14 +296,11 @@ pub async fn retire(
     set(connection, form, engine, "retired").await
 }
 
-/// Formats some of `total` sessions as a parenthesis. It is empty for a node up to 0.4.0, which names none.
+/// Formats some of `total` sessions as a parenthesis.
 fn session_list<'a>(sessions: impl Iterator<Item = &'a OwnedName>, total: u64) -> String {
     let names: Vec<_> = sessions
         .map(|session| format!("{:?} of {}", session.name, session.owner))
         .collect();
-    if names.is_empty() {
-        return String::new();
-    }
     match total.saturating_sub(names.len() as u64) {
         0 => format!(" ({})", names.join(", ")),
         omitted => format!(" ({} and {omitted} more)", names.join(", ")),

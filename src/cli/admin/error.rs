@@ -20,6 +20,12 @@ pub enum AdminError {
     /// An endpoint address is invalid.
     #[error(transparent)]
     Address(#[from] AddressError),
+    /// The command was `engines migrate`.
+    #[error(
+        "`admin engines migrate` was removed: use `mcp-v8 admin engines move ENGINE`, which makes the same replay; \
+         `mcp-v8 admin status` lists what remains"
+    )]
+    MigrateRemoved,
     /// No endpoint responded.
     #[error("no endpoint responded ({}); last error: {last}{}", tried.join(", "), port_hint(tried))]
     NoAnswer {
@@ -110,7 +116,7 @@ impl AdminError {
     /// The process exit code for this error.
     pub fn exit(&self) -> Exit {
         match self {
-            Self::Credentials(_) | Self::Address(_) => Exit::Usage,
+            Self::Credentials(_) | Self::Address(_) | Self::MigrateRemoved => Exit::Usage,
             Self::Refused { .. }
             | Self::OutcomeUnknown { .. }
             | Self::NotYet { .. }

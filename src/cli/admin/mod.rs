@@ -7,7 +7,6 @@ mod connection;
 mod contents;
 mod default_socket;
 mod drain;
-mod engine_migration;
 mod engine_move;
 mod engine_usage;
 mod engines;
@@ -87,6 +86,9 @@ async fn run(args: &AdminArgs) -> Result<Exit, AdminError> {
             return recover::recover(args.connection.format(), args_of).await;
         }
         AdminCommand::Log(log_args) => return log::log(args.connection.format(), log_args).await,
+        AdminCommand::Engines {
+            command: Some(EnginesCommand::Migrate { .. }),
+        } => return Err(AdminError::MigrateRemoved),
         _ => {}
     }
     let connection = Connection::new(&args.connection)?;
@@ -204,15 +206,7 @@ async fn run(args: &AdminArgs) -> Result<Exit, AdminError> {
                     };
                     engine_move::set_policy(&connection, form, request).await
                 }
-                EnginesCommand::Migrate { engine, dry_run } => {
-                    Box::pin(engine_migration::migrate(
-                        &connection,
-                        form,
-                        engine,
-                        *dry_run,
-                    ))
-                    .await
-                }
+                EnginesCommand::Migrate { .. } => unreachable!("refused above"),
                 EnginesCommand::Retire { engine, force } => {
                     engines::retire(&connection, form, engine, *force).await
                 }

@@ -217,9 +217,9 @@ fn engine_warnings(engine: &EngineRow) -> String {
                 format!("resolve anything below, and run `mcp-v8 admin engines retire {id:.16}`")
             }
             (Some(_), _) => "retire it once its sessions have moved".to_owned(),
-            (None, _) => format!(
-                "run `mcp-v8 admin engines move {id:.16} --carry-values` or `mcp-v8 admin engines migrate {id:.16}`, then retire it"
-            ),
+            (None, _) => {
+                format!("run `mcp-v8 admin engines move {id:.16} --carry-values`, then retire it")
+            }
         };
         text += &format!("{subject} is older than that of {nodes}: {advice}");
     }

@@ -1,18 +1,16 @@
-//! The calls that manage engines and migrate their sessions.
+//! The calls that manage engines and move their sessions.
 
 use base::names::Name;
 use cluster::proto::{
-    AddEngineReply, AddEngineRequest, EngineSuspensionReply, EngineUsageReply,
-    ListEngineSessionsReply, ListEngineSessionsRequest, ListEnginesReply, MigrateSessionReply,
-    MigrateSessionRequest, MoveEngineReply, MoveEngineRequest, OwnedName, SetEngineReply,
-    SetEngineRequest,
+    AddEngineReply, AddEngineRequest, EngineSuspensionReply, EngineUsageReply, ListEnginesReply,
+    MoveEngineReply, MoveEngineRequest, OwnedName, SetEngineReply, SetEngineRequest,
 };
 use common::audit::AuditNote;
 use common::caller::Owner;
 use common::error_code::CallerError as _;
 use common::util::hex;
 use service::Services;
-use service::migration::{self, Obstacle, Progress};
+use service::migration;
 use stored_data::engines::{self, SuspensionChange};
 use supervisor::{EngineId, EngineMetadata};
 use tonic::{Request, Response, Status};
@@ -102,78 +100,6 @@ pub(super) async fn usage(services: &Services, engine: &str) -> Reply<EngineUsag
     usage
         .map(Response::new)
         .map_err(|error| migration_failed(&error))
-}
-
-pub(super) async fn list_sessions(
-    services: &Services,
-    request: ListEngineSessionsRequest,
-) -> Result<ListEngineSessionsReply, Status> {
-    audit(&request.engine);
-    let after = (!request.cursor.is_empty()).then(|| Name::from_stored(&request.cursor));
-    let page = services.migrator().sessions(&request.engine, after).await;
-    let page = page.map_err(|error| migration_failed(&error))?;
-    Ok(ListEngineSessionsReply {
-        engine: page.engine,
-        sessions: page.sessions.iter().map(owned_name).collect(),
-        sessions_with_programs: page.with_programs.iter().map(owned_name).collect(),
-        next_cursor: page
-            .next
-            .map(|name| name.as_stored().to_owned())
-            .unwrap_or_default(),
-    })
-}
-
-pub(super) async fn migrate_session(
-    services: &Services,
-    request: MigrateSessionRequest,
-) -> Result<MigrateSessionReply, Status> {
-    audit(&request.engine);
-    let session = request.session.unwrap_or_default();
-    let owner = session
-        .owner
-        .parse::<Owner>()
-        .map_err(|error| Status::invalid_argument(error.to_string()))?;
-    AuditNote::update_current(|entry| {
-        entry.target.belongs_to = Some(owner.clone());
-        entry.target.session = Some(session.name.clone());
-    });
-    let result = services
-        .migrator()
-        .migrate(&request.engine, owner, &session.name, request.dry_run)
-        .await;
-    let result = result.map_err(|error| migration_failed(&error))?;
-    let outcome = match &result {
-        Ok(Progress::Migrated(heap)) => {
-            AuditNote::update_current(|entry| {
-                entry.target.heap = heap.map(|heap| heap.to_string())
-            });
-            "migrated"
-        }
-        Ok(Progress::Replayable) => "replayable",
-        Ok(Progress::Skipped) => "skipped",
-        Err(
-            Obstacle::ResponseDiffers { .. }
-            | Obstacle::StateDiffers { .. }
-            | Obstacle::MayDiffer { .. }
-            | Obstacle::Python,
-        ) => "differs",
-        Err(
-            Obstacle::NotReplayable { .. }
-            | Obstacle::Workspace { .. }
-            | Obstacle::UnfinishedProgram,
-        ) => "blocked",
-        Err(
-            Obstacle::Changed | Obstacle::Slow | Obstacle::NotCompared(_) | Obstacle::Failed(_),
-        ) => "failed",
-    };
-    audit_change(outcome);
-    Ok(MigrateSessionReply {
-        outcome: outcome.to_owned(),
-        reason: result
-            .err()
-            .map(|obstacle| obstacle.to_string())
-            .unwrap_or_default(),
-    })
 }
 
 pub(super) fn owned_name(name: &Name) -> OwnedName {

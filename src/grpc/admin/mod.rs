@@ -21,14 +21,13 @@ use cluster::proto::{
     ChangeMemberRequest, CompactReply, CompactRequest, ContentsReply, ContentsRequest,
     CreateKeyReply, CreateKeyRequest, DeclareBlobsLostReply, DeclareBlobsLostRequest,
     DiskUsageReply, DiskUsageRequest, EngineSuspensionReply, EngineUsageReply, EngineUsageRequest,
-    EraseRequest, ErasureStatus, FinishMcpLoginReply, FinishMcpLoginRequest,
-    ListEngineSessionsReply, ListEngineSessionsRequest, ListEnginesReply, ListEnginesRequest,
-    ListErasuresReply, ListErasuresRequest, ListKeysReply, ListKeysRequest, McpLogoutReply,
-    McpLogoutRequest, MemberChange, MigrateSessionReply, MigrateSessionRequest, MoveEngineReply,
-    MoveEngineRequest, MoveLeadReply, MoveLeadRequest, NodeStatusReply, NodeStatusRequest,
-    PurgeLogReply, PurgeLogRequest, ReclaimReply, ReclaimRequest, ResumeEngineRequest,
-    RevokeKeyReply, RevokeKeyRequest, SetDrainingReply, SetDrainingRequest, SetEngineReply,
-    SetEngineRequest, SetTasksPausedReply, SetTasksPausedRequest, StateHashReply, StateHashRequest,
+    EraseRequest, ErasureStatus, FinishMcpLoginReply, FinishMcpLoginRequest, ListEnginesReply,
+    ListEnginesRequest, ListErasuresReply, ListErasuresRequest, ListKeysReply, ListKeysRequest,
+    McpLogoutReply, McpLogoutRequest, MemberChange, MoveEngineReply, MoveEngineRequest,
+    MoveLeadReply, MoveLeadRequest, NodeStatusReply, NodeStatusRequest, PurgeLogReply,
+    PurgeLogRequest, ReclaimReply, ReclaimRequest, ResumeEngineRequest, RevokeKeyReply,
+    RevokeKeyRequest, SetDrainingReply, SetDrainingRequest, SetEngineReply, SetEngineRequest,
+    SetTasksPausedReply, SetTasksPausedRequest, StateHashReply, StateHashRequest,
     SuspendEngineRequest, TakeSnapshotReply, TakeSnapshotRequest, Target,
 };
 use common::audit::{AuditNote, NameList};
@@ -250,24 +249,6 @@ impl Admin for AdminService {
 
     async fn engine_usage(&self, request: Request<EngineUsageRequest>) -> Reply<EngineUsageReply> {
         engine_calls::usage(&self.services, &request.get_ref().engine).await
-    }
-
-    async fn list_engine_sessions(
-        &self,
-        request: Request<ListEngineSessionsRequest>,
-    ) -> Reply<ListEngineSessionsReply> {
-        engine_calls::list_sessions(&self.services, request.into_inner())
-            .await
-            .map(Response::new)
-    }
-
-    async fn migrate_session(
-        &self,
-        request: Request<MigrateSessionRequest>,
-    ) -> Reply<MigrateSessionReply> {
-        engine_calls::migrate_session(&self.services, request.into_inner())
-            .await
-            .map(Response::new)
     }
 
     async fn list_mcp_servers(

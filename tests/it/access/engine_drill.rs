@@ -1,10 +1,9 @@
-//! The drill after a fix in V8: forbid, suspend, migrate and retire the engine of 0.4.0, which two owners use.
+//! The drill after a fix in V8: forbid, suspend, empty and retire the engine of 0.4.0, which two owners use.
 //!
 //! Loading a second engine is slow, so all cases share one node. With `SOAK`, it migrates 100 sessions.
 
 use std::process::Stdio;
 
-use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -12,7 +11,7 @@ use super::person::Person;
 use super::{AuthNode, audit, released};
 use crate::sessions::engines::admin;
 use crate::support::web_server::WebServer;
-use crate::support::{ProcessOutput, program, repetitions, signal, wait_until};
+use crate::support::{program, repetitions, wait_until};
 
 const INCREMENT: &str = "globalThis.n = (globalThis.n ?? 0) + 1";
 const LONG_RUN: &str =
@@ -76,22 +75,6 @@ async fn task_result(person: &Person, path: &str) -> Value {
     task["report"]["result"].take()
 }
 
-/// The sessions that a report lists, as `OWNER/NAME OUTCOME`.
-fn remaining(report: &Value) -> Vec<String> {
-    let sessions = report["sessions"].as_array().expect("a list");
-    let describe = |row: &Value| {
-        format!(
-            "{}/{} {}",
-            text(&row["owner"]),
-            text(&row["name"]),
-            text(&row["outcome"])
-        )
-    };
-    let mut rows: Vec<_> = sessions.iter().map(describe).collect();
-    rows.sort();
-    rows
-}
-
 impl Drill {
     /// Fills a node of 0.4.0, and upgrades it.
     async fn start(counters: usize, flags: &[&str]) -> Option<Self> {
@@ -108,7 +91,7 @@ impl Drill {
             bob.runs(&format!("counter-{index}"), &format!("let n = {index}; n"))
                 .await;
         }
-        // Each of these is reported by another check: of the response, the state and the code.
+        // Each of these is reported by another check: of the response, the worker and the code.
         bob.runs("random", "Math['random']()").await;
         bob.runs("token", "const token = Math['random']()").await;
         bob.runs("year", "const year = new Date().getFullYear()")
@@ -282,16 +265,11 @@ impl Drill {
                 .contains("suspended")
         })
         .await;
-        let plan = self
-            .admin(&["engines", "migrate", "--dry-run", &self.engine], 1)
-            .await;
-        assert_eq!(remaining(&plan), ["alice/payment blocked"]);
-        assert_eq!(plan["migrated"], 0, "{plan}");
-        assert_eq!(plan["programs"], 1, "{plan}");
-        assert_eq!(
-            self.bob.get("/api/sessions/empty").await["engine"],
-            self.engine
-        );
+        self.assert_refused(
+            "session_waiting",
+            &[("POST /api/sessions/payment/migrate", json!({}))],
+        )
+        .await;
         let task = alice.get(&in_session).await;
         assert!(
             task["warnings"].to_string().contains("engines resume"),
@@ -313,39 +291,19 @@ impl Drill {
         .await;
     }
 
-    /// Interrupts one migration in its second session, erases that session, and completes the migration with another.
-    async fn migrate(&self) {
-        self.engines("suspend", 0).await;
-        let parked = create_task(&self.alice, json!({"code": INCREMENT, "session": "main"})).await;
+    /// Interrupts the migration of a session, and erases that session.
+    async fn erase_during_migration(&self) {
         let mut command = program();
-        command.args([
-            "admin",
-            "--json",
-            "engines",
-            "migrate",
-            &self.engine,
-            "--directory-path",
-        ]);
-        command
-            .arg(self.server.directory.path())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
-        let interrupted = command.spawn().expect("the command starts");
+        command.env("MCP_V8_TOKEN", self.alice.credential());
+        let url = self.server.node.url("");
+        command.args(["session", "migrate", "stalling", "--url", &url]);
+        let mut interrupted = command.spawn().expect("the command starts");
         wait_until("the replay to stall", async || {
             let running = self.alice.get("/api/executions?status=running").await;
             running.to_string().contains("if (isReplay)")
         })
         .await;
-        let pid = interrupted.id().expect("the command is running");
-        signal(pid.try_into().expect("a process id"), Signal::INT);
-        let ended = ProcessOutput::from(
-            interrupted
-                .wait_with_output()
-                .await
-                .expect("the command exits"),
-        );
-        assert_eq!(ended.code, Some(130), "{ended:?}");
-        assert!(ended.err.contains("again to resume"), "{ended:?}");
+        interrupted.kill().await.expect("the command is running");
         let erase = [
             "--timeout-secs=50",
             "erase",
@@ -357,43 +315,44 @@ impl Drill {
         let erasure = self.admin(&erase, 0).await;
         // The session's two runs, and the replay of the first.
         assert_eq!(erasure["erased"]["heaps"], 3, "{erasure}");
+    }
 
-        let output = command.output().await.expect("the command runs");
-        assert_eq!(output.status.code(), Some(1), "{output:?}");
-        let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-        assert_eq!(
-            remaining(&report),
-            [
-                "alice/payment blocked",
-                "bob/bytes differs",
-                "bob/coin differs",
-                "bob/date differs",
-                "bob/mtime differs",
-                "bob/random differs",
-                "bob/token differs",
-                "bob/uptime differs",
-                "bob/year differs"
-            ],
-            "{report}"
+    /// Moves what replays exactly. The engine is suspended, so nothing else can move.
+    async fn move_sessions(&self) {
+        let parked = create_task(&self.alice, json!({"code": INCREMENT, "session": "main"})).await;
+        let (code, _, errors) = admin(
+            self.server.directory.path(),
+            &["engines", "migrate", &self.engine, "--dry-run"],
+        )
+        .await;
+        assert!(
+            code == Some(2) && errors.contains("engines move"),
+            "{errors}"
         );
-        for (reason, count) in [
-            ("has a different response", 1),
-            ("differs between two replays", 1),
-            ("uses `Date()`", 1),
-            ("read a clock or random numbers", HIDDEN_READS.len()),
-        ] {
-            assert_eq!(
-                report.to_string().matches(reason).count(),
-                count,
-                "{reason}: {report}"
-            );
+        self.admin(&["engines", "move", &self.engine, "--sweep-percent=100"], 0)
+            .await;
+        let mut usage = Value::Null;
+        wait_until("the sweep to reach every session", async || {
+            usage = self.engines_in_status().await[0]["usage"].take();
+            usage.is_object() && !usage.to_string().contains("when the sweep reaches it")
+        })
+        .await;
+        let mut expected = vec![
+            ("payment", "is a step of a task"),
+            ("random", "has a different response"),
+            ("token", "read a clock or random numbers"),
+            ("year", "uses `Date()`"),
+        ];
+        expected.extend(HIDDEN_READS.map(|(name, _)| (name, "read a clock or random numbers")));
+        assert_eq!(usage["sessions"]["count"], expected.len(), "{usage}");
+        let listed = usage["sessions"]["listed"].as_array().expect("a list");
+        for (name, reason) in expected {
+            let session = listed.iter().find(|session| session["name"] == name);
+            let session = session.expect("the status names the session");
+            assert!(text(&session["reason"]).contains(reason), "{session}");
         }
-        assert_eq!(
-            report["templates"],
-            json!([{"owner": "alice", "name": "base"}])
-        );
+        assert_eq!(usage["templates"]["listed"][0]["name"], "base", "{usage}");
         assert_eq!(task_result(&self.alice, &parked).await, 3);
-        self.status_explains_what_remains(&report).await;
     }
 
     async fn retire(&self) {
@@ -416,14 +375,13 @@ impl Drill {
         self.alice
             .succeeds("POST /api/templates/base/rebuild", Value::Null)
             .await;
-        assert_eq!(self.engines("migrate", 0).await["can_retire"], true);
         self.engines("retire", 0).await;
         self.engines("resume", 1).await;
     }
 
     async fn suspend_own_engine(&self) {
         let own = text(&self.alice.get("/api/sessions/main").await["engine"]);
-        self.admin(&["engines", "migrate", &own], 1).await;
+        self.admin(&["engines", "move", &own], 1).await;
         self.admin(&["engines", "suspend", &own], 1).await;
         self.admin(&["engines", "suspend", "--force", &own], 0)
             .await;
@@ -433,25 +391,6 @@ impl Drill {
         )
         .await;
         self.admin(&["engines", "resume", &own], 0).await;
-    }
-
-    async fn status_explains_what_remains(&self, report: &Value) {
-        let usage = self.engines_in_status().await[0]["usage"].take();
-        let sessions = report["sessions"].as_array().expect("a list");
-        assert_eq!(usage["sessions"]["count"], sessions.len(), "{usage}");
-        assert_eq!(usage["tasks"]["count"], report["programs"], "{usage}");
-        for listed in usage["sessions"]["listed"].as_array().expect("a list") {
-            let reported = sessions
-                .iter()
-                .find(|row| row["owner"] == listed["owner"] && row["name"] == listed["name"])
-                .expect("the report has the session");
-            // The status omits the names of variables and files.
-            let reason = text(&listed["reason"]);
-            let cause = reason
-                .trim_start_matches("a variable")
-                .trim_start_matches("a file");
-            assert!(text(&reported["reason"]).ends_with(cause), "{listed}");
-        }
     }
 
     async fn engines_in_status(&self) -> Value {
@@ -478,7 +417,9 @@ async fn old_engine_is_suspended_migrated_and_retired() {
     Box::pin(drill.forbid()).await;
     Box::pin(drill.suspend_while_busy()).await;
     Box::pin(drill.park_and_resume()).await;
-    Box::pin(drill.migrate()).await;
+    drill.engines("suspend", 0).await;
+    Box::pin(drill.erase_during_migration()).await;
+    Box::pin(drill.move_sessions()).await;
     Box::pin(drill.retire()).await;
     Box::pin(drill.suspend_own_engine()).await;
     assert_eq!(drill.engines_in_status().await, json!([]));
@@ -491,13 +432,12 @@ async fn old_engine_is_suspended_migrated_and_retired() {
 
     drill.server.stop().await;
     let lines = audit::lines(&log);
+    let is_move =
+        |line: &Value| line["action"] == "MoveSession" && line["target"]["session"] == "main";
+    assert!(lines.iter().any(is_move));
     for (action, target) in [
         ("Admin.SuspendEngine", json!({"engine": drill.engine})),
         ("Admin.ResumeEngine", json!({"engine": drill.engine})),
-        (
-            "Admin.MigrateSession",
-            json!({"engine": drill.engine, "belongs_to": "bob", "session": "token", "change": "differs"}),
-        ),
     ] {
         assert!(
             lines

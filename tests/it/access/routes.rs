@@ -121,6 +121,12 @@ fn table() -> Vec<Row> {
             json!({"commit": 0}),
         ),
         (
+            "POST /api/sessions/{name}/migrate",
+            ItsUsers,
+            Session,
+            json!({}),
+        ),
+        (
             "POST /api/sessions/{name}/rename",
             ItsUsers,
             Session,

@@ -309,9 +309,9 @@ async fn migrates_session_when_replay_matches() {
     let old = run(&node, "same", "n").await;
     // A run that arrives during the migration is not lost.
     let meanwhile = async {
-        wait_until("the temporary session to exist", async || {
-            let (status, _) = get(&node, "/api/sessions/same%20%28migrating%29").await;
-            status == StatusCode::OK
+        wait_until("the replay to be running", async || {
+            let (_, running) = get(&node, "/api/executions?status=running").await;
+            running.to_string().contains("setTimeout(later")
         })
         .await;
         run(&node, "same", "n += 100").await["result"].clone()
@@ -346,7 +346,7 @@ async fn migrates_session_when_replay_matches() {
         "{report}"
     );
     assert_eq!(engine("other").await, other);
-    // Migrating again does nothing, and no temporary session is left behind.
+    // Migrating again does nothing, and no other session is left behind.
     let (code, report) = migrate(&["same"]).await;
     assert_eq!(
         (code, &report["migrated"]),

@@ -115,19 +115,21 @@ class V8UpgradeTests(unittest.TestCase):
                 self.assertEqual(self.old_engine()["usage"]["sessions"]["count"], 6)
         load.result()
 
+    def sweep(self, engine: str) -> None:
+        self.admin_until_ok("engines", "move", engine, "--sweep-percent=100")
+        wait_until("the sweep", lambda: "sweep reaches it" not in json.dumps(self.old_engine()), interval_secs=0.5)
+
     def migrate(self, engine):
         wait_until("the old Python template to go", lambda: self.old_engine()["usage"]["templates"]["count"] == 1, interval_secs=1)
         self.assertEqual(self.client.result(f"[double(2), {IS_NEW_V8}]", template="tools", **JS), [4, False])
-        report = self.admin("engines", "migrate", engine)
-        self.assertEqual(report.returncode, 1, report)
-        self.assertIn('tag "saved" of admin', report.stdout)
+        self.sweep(engine)
         self.cluster.kill()
         self.cluster.start()
         self.admin_until_ok("status")
         self.assert_remaining(
             sessions={
-                "py-load": "Python always reads the clock",
-                "random": "differs between two replays",
+                "py-load": "Python cannot be replayed",
+                "random": "uses `randomUUID`",
                 "version": "different response",
                 "waiting": "unfinished durable program",
             },
@@ -146,12 +148,12 @@ class V8UpgradeTests(unittest.TestCase):
         self.cli("session", "migrate", "random", "--force")
         self.cli("session", "migrate", "version", "--force")
         self.cli("session", "fork", "tagged", "fork", "--heap", self.client.call("/api/tags/saved")["heap"])
-        self.assertEqual(self.admin("engines", "migrate", engine).returncode, 1)
+        self.sweep(engine)
         self.cli("tag", "put", "saved", "--heap", self.client.call("/api/sessions/fork")["heap"])
-        self.assert_remaining(sessions={"waiting": "session cp OLD: NEW:"}, tasks={self.schedule.id: "cancel it"})
+        self.assert_remaining(sessions={"waiting": "with --carry-values"}, tasks={self.schedule.id: "cancel it"})
         self.cli("session", "cp", "waiting:", "new:")
         self.cli("session", "rename", "new", "waiting", "--replace")
-        self.assertIn(self.schedule.id, self.admin("engines", "migrate", engine).stdout)
+        self.assertIn(self.schedule.id, self.admin("status").stdout)
         self.assertIn("1 tasks or schedules", self.admin("engines", "retire", engine).stderr)
         self.cli("task", "cancel", self.schedule.id)
         self.assert_remaining()

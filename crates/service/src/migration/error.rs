@@ -1,9 +1,10 @@
 //! The reasons why a migration does not start, or leaves a session in its engine.
 
+use common::error_code::{CallerError, ErrorCode};
 use runs::{files, run};
 use stored_data::engines;
 
-/// Why no session of an engine can be migrated.
+/// Why no session of an engine can move.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The source is the engine that the sessions would move to.
@@ -39,120 +40,99 @@ pub enum Error {
 #[derive(Debug, thiserror::Error)]
 pub enum Obstacle {
     /// A replay has another response than the original run.
-    #[error(
-        "run {number} has a different response; `mcp-v8 session migrate` shows it, and accepts it with --force"
-    )]
+    #[error("run {number} has a different response")]
     ResponseDiffers {
         /// The run's number.
         number: u64,
     },
     /// Two replays leave different values, so neither can be trusted to have the original one.
-    #[error(
-        "the {kind} {name:?} differs between two replays; `mcp-v8 session migrate --force` accepts a new value"
-    )]
-    StateDiffers {
-        /// `variable` or `file`.
-        kind: &'static str,
-        /// The start of its name.
-        name: String,
-    },
-    /// The replays agree, but the code uses the clock or random numbers, so both may differ from the original.
-    #[error(
-        "run {number} {cause}, so its values may have changed; `mcp-v8 session migrate --force` accepts that"
-    )]
+    #[error("a variable or file differs between two replays")]
+    StateDiffers,
+    /// The code uses the clock or random numbers, so its values may differ although its response does not.
+    #[error("run {number} {cause}")]
     MayDiffer {
         /// The run's number.
         number: u64,
         /// The evidence, as a predicate such as "uses `Date.now`".
         cause: String,
     },
-    /// No replay can show that a Python session keeps its values.
-    #[error(
-        "Python always reads the clock and random numbers, so a replay may change its values; `mcp-v8 session migrate --force` accepts that"
-    )]
+    /// Python always reads the clock and random numbers.
+    #[error("Python cannot be replayed exactly")]
     Python,
     /// The session would not receive the final heap of its program.
-    #[error(
-        "it has an unfinished durable program, whose steps cannot be replayed; use `mcp-v8 admin engines move ENGINE --carry-values`, which moves it once that has finished"
-    )]
+    #[error("the session has an unfinished durable program")]
     UnfinishedProgram,
     /// The history cannot be replayed.
-    #[error(
-        "run {number} cannot be replayed, because {reason}; `mcp-v8 admin engines move ENGINE --carry-values` copies its values, and `mcp-v8 session cp OLD: NEW:` its files"
-    )]
+    #[error("run {number} cannot be replayed, because {reason}")]
     NotReplayable {
         /// The run's number.
         number: u64,
         /// The cause.
         reason: &'static str,
     },
+    /// Every replay was discarded, for example at its time limit, so the session would lose everything.
+    #[error("the new engine could not commit any run of the session")]
+    NothingCommitted,
     /// An agent's diff and turns refer to heaps that a migration would leave in the old engine.
-    #[error(
-        "it is the workspace of agent {agent}; apply the agent's changes, and delete the agent"
-    )]
+    #[error("the session is the workspace of agent {agent}")]
     Workspace {
         /// The agent's id.
         agent: String,
     },
     /// The session was reset or replaced, or received runs faster than they were replayed.
-    #[error(
-        "the session changed during its migration; repeat the command, or suspend the engine first"
-    )]
+    #[error("the session changed during its migration, and was not migrated")]
     Changed,
     /// The replay took longer than a move may.
     #[error("its replay takes too long")]
     Slow,
     /// The states of the two replays could not be read.
-    #[error(
-        "the replays could not be compared: {0}; repeat the command, or use `mcp-v8 session migrate`"
-    )]
+    #[error("the replays could not be compared: {0}")]
     NotCompared(#[from] files::Error),
     /// A replay or a cluster operation failed.
-    #[error("{0}; repeat the command")]
+    #[error(transparent)]
     Failed(#[from] run::Error),
 }
 
-/// Fills in the engine of the command that an obstacle's text advises. That text may come from an earlier release.
-pub fn with_engine_id(reason: &str, engine: &str) -> String {
-    reason.replace("move ENGINE", &format!("move {engine:.16}"))
-}
-
 impl Obstacle {
-    /// Why a replay is not exact, without a remedy, and without anything from the session's heap.
+    /// The message, without anything from the session's heap, because operators read it.
     pub(super) fn cause(&self) -> String {
         match self {
-            Self::ResponseDiffers { number } => format!("run {number} has a different response"),
-            Self::StateDiffers { kind, .. } => format!("a {kind} differs between two replays"),
-            Self::MayDiffer { number, cause } => format!("run {number} {cause}"),
-            Self::Python => "Python cannot be replayed exactly".to_owned(),
-            Self::NotReplayable { number, reason } => {
-                format!("run {number} cannot be replayed, because {reason}")
-            }
-            Self::Slow => self.to_string(),
-            Self::UnfinishedProgram
-            | Self::Workspace { .. }
-            | Self::Changed
-            | Self::NotCompared(_)
-            | Self::Failed(_) => "its replay could not be checked".to_owned(),
+            Self::NotCompared(_) | Self::Failed(_) => "its replay could not be checked".to_owned(),
+            _ => self.to_string(),
+        }
+    }
+}
+
+impl CallerError for Obstacle {
+    fn code(&self) -> ErrorCode {
+        match self {
+            Self::ResponseDiffers { .. }
+            | Self::StateDiffers
+            | Self::MayDiffer { .. }
+            | Self::Python
+            | Self::NotReplayable { .. }
+            | Self::NothingCommitted
+            | Self::Slow => ErrorCode::InvalidRequest,
+            Self::UnfinishedProgram => ErrorCode::SessionWaiting,
+            Self::Workspace { .. } => ErrorCode::AgentState,
+            Self::Changed => ErrorCode::HeapMismatch,
+            Self::NotCompared(error) => error.code(),
+            Self::Failed(error) => error.code(),
         }
     }
 
-    /// The reason to store with the session. It is short, and names nothing from the session's heap. `None` if the
-    /// cluster state already shows the obstacle.
-    pub(super) fn summary(&self) -> Option<String> {
-        Some(match self {
-            Self::UnfinishedProgram | Self::Workspace { .. } => return None,
-            Self::StateDiffers { kind, .. } => format!(
-                "a {kind} differs between two replays; `mcp-v8 session migrate --force` accepts a new value"
+    fn hint(&self) -> Option<&'static str> {
+        match self {
+            Self::UnfinishedProgram => Some("let the task finish, or cancel it"),
+            Self::Workspace { .. } => Some("apply the agent's changes, and start a new agent"),
+            Self::Changed => Some("try again when the session is less busy"),
+            Self::NotCompared(error) => error.hint(),
+            Self::Failed(error) => error.hint(),
+            _ => Some(
+                "the session still works in its engine; an operator can copy its values with `mcp-v8 admin engines move \
+                 --carry-values`, or you can copy its files to a new session with `mcp-v8 session cp OLD: NEW:`",
             ),
-            Self::Changed | Self::Slow | Self::NotCompared(_) | Self::Failed(_) => {
-                "its migration failed; repeat `mcp-v8 admin engines migrate`".to_owned()
-            }
-            Self::Python
-            | Self::ResponseDiffers { .. }
-            | Self::MayDiffer { .. }
-            | Self::NotReplayable { .. } => self.to_string(),
-        })
+        }
     }
 }
 

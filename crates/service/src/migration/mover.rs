@@ -20,7 +20,7 @@ use runs::run::{self, SessionMover};
 use sessions::{HeapId, MoveTrigger, SessionId, SessionOwner, Target};
 use stored_data::proposal::Proposal;
 
-use super::replay::{Replayer, discard_unused};
+use super::replay::{Replayer, Scrutiny, discard_unused};
 use super::{Migrator, Obstacle};
 
 /// Time limit for a replay for which a run waits.
@@ -170,8 +170,7 @@ impl Move<'_> {
             self.claim().await?;
         }
         let head = HeapId::head_of(self.session)?;
-        let mut replayer = Replayer::new(executions, files, self.caller);
-        replayer.stops_early = true;
+        let mut replayer = Replayer::new(executions, files, self.caller, Scrutiny::Exact);
         // The new heap must have the contributors of the old one, and no others.
         let mut author = self.caller.clone();
         if let Some(head) = head {

@@ -10,7 +10,7 @@ impl Migrator {
     /// Sets or removes an engine's policy. Sessions that have not moved under an earlier one are tried again.
     ///
     /// # Errors
-    /// Fails if the sessions cannot move to this node's engine, or if a member is too old to move them.
+    /// Fails if the sessions cannot move to this node's engine, or if the policy cannot be stored.
     #[boxed]
     pub async fn set_policy(&self, request: &MoveEngineRequest) -> Result<MoveEngineReply, Error> {
         let engine = self.engines.find(&request.id).await?;

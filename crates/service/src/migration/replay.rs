@@ -19,13 +19,13 @@ use runs::run::{self, Execution, ExecutionRequest, Language, StoredReply};
 use sessions::{HeapId, SessionId, Target, language_of};
 use stored_data::proposal::Proposal;
 
-use super::{Obstacle, RunResponse};
+use super::{Obstacle, RunDifference, RunResponse, VolatileRun};
 
 /// A replay has no side effects, so it is repeated if a busy or leaderless node refuses it.
 const ATTEMPTS_MAX: u32 = 4;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
-/// Maximum length of a variable's name or a path in a report.
-const NAME_CHARS_MAX: usize = 200;
+/// Maximum number of differing runs, and of differing files, in a report.
+const LISTED_MAX: usize = 100;
 
 /// The original run may have taken a branch that its replay does not. Code that contains one of these is therefore
 /// never migrated without its owner's consent.
@@ -67,13 +67,10 @@ fn assigns_environment(code: &str) -> bool {
 }
 
 /// Why the replay of `code` may have stored other values than the original run, as a predicate such as "uses `Date.now`".
-pub fn volatile_cause(code: &str, read_clock_or_random: Option<bool>) -> Option<String> {
+fn volatile_cause(code: &str, read_clock_or_random: Option<bool>) -> Option<String> {
     match (volatile_expression(code), read_clock_or_random) {
         (Some(expression), _) => Some(format!("uses `{expression}`")),
-        (None, Some(true)) => Some("read a clock or random numbers".to_owned()),
-        (None, None) => Some(
-            "was replayed by a version that does not track clocks and random numbers".to_owned(),
-        ),
+        (None, Some(true) | None) => Some("read a clock or random numbers".to_owned()),
         (None, Some(false)) => assigns_environment(code)
             .then(|| "assigns to `process.env`, which engines treat differently".to_owned()),
     }
@@ -94,6 +91,46 @@ pub(super) async fn discard_unused(cluster: &Cluster, caller: &Caller, heaps: &[
     }
 }
 
+/// How a replay is checked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scrutiny {
+    /// The first finding is an error. Nobody is there to accept it.
+    Exact,
+    /// All findings are collected.
+    Full,
+    /// The findings of one replay are collected, and there is no second one.
+    Responses,
+}
+
+/// How a replay differs from the original history.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub runs: usize,
+    pub differing_runs: usize,
+    pub differences: Vec<RunDifference>,
+    pub volatile_runs: Vec<VolatileRun>,
+    pub changed_values: Vec<String>,
+}
+
+impl Findings {
+    pub fn is_exact(&self) -> bool {
+        self.differing_runs == 0 && self.volatile_runs.is_empty() && self.changed_values.is_empty()
+    }
+}
+
+/// One replay of a run.
+struct ReplayedRun {
+    heap: Option<HeapId>,
+    volatile_cause: Option<String>,
+    responses: RunDifference,
+}
+
+impl ReplayedRun {
+    fn differs(&self) -> bool {
+        self.heap.is_none() || !self.responses.was.is_reproduced_by(&self.responses.is)
+    }
+}
+
 /// Two replays of a history, which can be extended when the history grows.
 pub(super) struct Replayer<'a> {
     executions: &'a Executions,
@@ -105,14 +142,17 @@ pub(super) struct Replayer<'a> {
     copies: [Option<HeapId>; 2],
     /// Every heap that the replays have committed, oldest first.
     committed: Vec<HeapId>,
-    /// The first run that may depend on a clock or random numbers, with the evidence.
-    volatile_run: Option<(u64, String)>,
-    /// Whether to give up at that run, instead of finding out what else differs.
-    pub stops_early: bool,
+    scrutiny: Scrutiny,
+    pub findings: Findings,
 }
 
 impl<'a> Replayer<'a> {
-    pub fn new(executions: &'a Executions, files: &'a Files, caller: &'a Caller) -> Self {
+    pub fn new(
+        executions: &'a Executions,
+        files: &'a Files,
+        caller: &'a Caller,
+        scrutiny: Scrutiny,
+    ) -> Self {
         Self {
             executions,
             files,
@@ -120,8 +160,8 @@ impl<'a> Replayer<'a> {
             original: None,
             copies: [None; 2],
             committed: Vec::new(),
-            volatile_run: None,
-            stops_early: false,
+            scrutiny,
+            findings: Findings::default(),
         }
     }
 
@@ -130,7 +170,6 @@ impl<'a> Replayer<'a> {
         let sessions = self.executions.sessions()?;
         let mut runs = Vec::new();
         let mut next = head;
-        let mut has_python = false;
         while next != self.original {
             let heap = next.ok_or(Obstacle::Changed)?;
             let commit = sessions.commit_at(heap).await?;
@@ -145,10 +184,10 @@ impl<'a> Replayer<'a> {
                     reason,
                 });
             }
-            has_python |= language_of(&commit.language) == Some(Language::Python);
-            if self.stops_early {
-                if has_python {
-                    break;
+            if self.scrutiny == Scrutiny::Exact {
+                // Replays would load the interpreter, only to find that it has read the clock.
+                if language_of(&commit.language) == Some(Language::Python) {
+                    return Err(Obstacle::Python);
                 }
                 if let Some(expression) = volatile_expression(&sessions.run_of(heap).await?.0) {
                     return Err(Obstacle::MayDiffer {
@@ -159,10 +198,6 @@ impl<'a> Replayer<'a> {
             }
             runs.push(heap);
             next = HeapId::parent_of(&commit)?;
-        }
-        // Replays would load the interpreter twice, only to find that it has read the clock.
-        if has_python {
-            return Err(Obstacle::Python);
         }
         runs.reverse();
         Ok(runs)
@@ -175,38 +210,71 @@ impl<'a> Replayer<'a> {
         name: &str,
         runs: &[HeapId],
     ) -> Result<Option<HeapId>, Obstacle> {
-        let mut copies = self.copies;
-        for copy in &mut copies {
-            for original in runs {
-                *copy = Some(Box::pin(self.replay_run(id, *original, *copy)).await?);
-                if self.stops_early
-                    && let Some((number, cause)) = self.volatile_run.clone()
-                {
-                    return Err(Obstacle::MayDiffer { number, cause });
-                }
+        for original in runs {
+            let run = Box::pin(self.replay_run(id, *original, self.copies[0])).await?;
+            self.copies[0] = run.heap;
+            self.check(run)?;
+        }
+        self.original = runs.last().copied().or(self.original);
+        if self.scrutiny == Scrutiny::Responses || self.findings.differing_runs > 0 {
+            return Ok(self.copies[0]);
+        }
+        for original in runs {
+            let run = Box::pin(self.replay_run(id, *original, self.copies[1])).await?;
+            self.copies[1] = run.heap;
+            if run.differs() {
+                self.add_difference(run.responses)?;
             }
         }
-        self.copies = copies;
-        self.original = runs.last().copied().or(self.original);
-        if let [Some(first), Some(second)] = copies {
-            self.require_same_state(name, first, second).await?;
+        if let [Some(first), Some(second)] = self.copies {
+            self.findings.changed_values = self.changed_values(name, first, second).await?;
         }
-        match self.volatile_run.clone() {
-            Some((number, cause)) => Err(Obstacle::MayDiffer { number, cause }),
-            None => Ok(copies[0]),
+        if self.scrutiny == Scrutiny::Exact && !self.findings.is_exact() {
+            return Err(Obstacle::StateDiffers);
         }
+        Ok(self.copies[0])
     }
 
-    async fn require_same_state(
+    /// Records what a run of the first replay shows.
+    fn check(&mut self, run: ReplayedRun) -> Result<(), Obstacle> {
+        self.findings.runs += 1;
+        if run.differs() {
+            return self.add_difference(run.responses);
+        }
+        if let Some(cause) = run.volatile_cause {
+            let number = run.responses.number;
+            if self.scrutiny == Scrutiny::Exact {
+                return Err(Obstacle::MayDiffer { number, cause });
+            }
+            let volatile_run = VolatileRun { number, cause };
+            self.findings.volatile_runs.push(volatile_run);
+        }
+        Ok(())
+    }
+
+    fn add_difference(&mut self, difference: RunDifference) -> Result<(), Obstacle> {
+        if self.scrutiny == Scrutiny::Exact {
+            let number = difference.number;
+            return Err(Obstacle::ResponseDiffers { number });
+        }
+        self.findings.differing_runs += 1;
+        if self.findings.differences.len() < LISTED_MAX {
+            self.findings.differences.push(difference);
+        }
+        Ok(())
+    }
+
+    /// The variables and files that differ between two heaps.
+    async fn changed_values(
         &self,
         session: &str,
         first: HeapId,
         second: HeapId,
-    ) -> Result<(), Obstacle> {
+    ) -> Result<Vec<String>, Obstacle> {
         let request = DiffRequest {
             from: Some(first.to_string()),
             to: Some(second.to_string()),
-            files_max: 1,
+            files_max: LISTED_MAX,
             path: None,
             patches: None,
         };
@@ -214,20 +282,10 @@ impl<'a> Replayer<'a> {
         if let Some(refusal) = diff.refusal {
             return Err(files::Error::Refused(refusal).into());
         }
-        let variable = diff
-            .variables
-            .differences
-            .first()
-            .map(|variable| ("variable", &variable.name));
-        let path = diff.files.first().map(|file| &file.path);
-        let file = (path.or(diff.tool_directories.keys().next())).map(|path| ("file", path));
-        match variable.or(file) {
-            Some((kind, name)) => Err(Obstacle::StateDiffers {
-                kind,
-                name: name.chars().take(NAME_CHARS_MAX).collect(),
-            }),
-            None => Ok(()),
-        }
+        let variables = diff.variables.differences.into_iter();
+        let files = diff.files.into_iter().map(|file| file.path);
+        let names = variables.map(|variable| variable.name).chain(files);
+        Ok(names.chain(diff.tool_directories.into_keys()).collect())
     }
 
     /// Deletes the replayed heaps that the session does not use, which would count against its owner's quota for days.
@@ -241,11 +299,16 @@ impl<'a> Replayer<'a> {
         session: SessionId,
         original: HeapId,
         parent: Option<HeapId>,
-    ) -> Result<HeapId, Obstacle> {
+    ) -> Result<ReplayedRun, Obstacle> {
         let sessions = self.executions.sessions()?;
         let commit = sessions.commit_at(original).await?;
         let (code, language, reply) = Box::pin(sessions.run_of(original)).await?;
         let reply = StoredReply::of_commit(original, &reply)?;
+        // Whoever asks for a migration can change the session's values, and so becomes a contributor.
+        let principal = match self.scrutiny {
+            Scrutiny::Exact => Principal::of_record(&commit.principal),
+            Scrutiny::Full | Scrutiny::Responses => self.caller.principal.clone(),
+        };
         let request = ExecutionRequest {
             code,
             language,
@@ -254,18 +317,21 @@ impl<'a> Replayer<'a> {
             options: reply.inputs.limits.unwrap_or_default().into(),
             replies_of: Some(original),
             migrated_session: Some(session),
-            principal: Principal::of_record(&commit.principal),
+            principal,
             ..ExecutionRequest::new(self.caller)
         };
         let execution = self.execute(&request).await?;
-        if let Some(cause) = volatile_cause(&request.code, execution.reply.read_clock_or_random) {
-            self.volatile_run.get_or_insert((commit.number, cause));
-        }
-        let is_same = RunResponse::from(reply).is_reproduced_by(&execution.reply.into());
         let heap = execution.position.and_then(|position| position.heap);
         self.committed.extend(heap);
-        heap.filter(|_| is_same).ok_or(Obstacle::ResponseDiffers {
-            number: commit.number,
+        Ok(ReplayedRun {
+            heap: heap.or(parent),
+            volatile_cause: volatile_cause(&request.code, execution.reply.read_clock_or_random),
+            responses: RunDifference {
+                number: commit.number,
+                code: request.code,
+                was: reply.into(),
+                is: execution.reply.into(),
+            },
         })
     }
 

@@ -2,26 +2,29 @@
 
 use std::sync::Arc;
 
+use common::util::raw_json;
 use runs::run::{Status, StoredReply};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
-
-use super::wording;
+use utoipa::ToSchema;
 
 /// The parts of a run's response that a replay must reproduce. Values that differ on every run are excluded.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct RunResponse {
     /// The run's status.
     pub status: Status,
     /// The result as JSON, which has the parts that `result_text` abbreviates.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, with = "raw_json", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<serde_json::Value>)]
     pub result: Option<Arc<RawValue>>,
     /// The result as a console prints it.
+    #[schema(value_type = Option<String>)]
     pub result_text: Option<Arc<str>>,
     /// The console output.
     pub output: String,
     /// The error's name and message.
+    #[schema(value_type = Option<Vec<String>>)]
     pub error: Option<(String, String)>,
 }
 
@@ -38,10 +41,10 @@ impl From<StoredReply> for RunResponse {
 }
 
 impl RunResponse {
-    /// Whether `replay` is the same response, apart from messages that a later release reworded.
-    pub fn is_reproduced_by(&self, replay: &Self) -> bool {
+    /// Whether `replay` is the same response, apart from the positions in stack frames.
+    pub(super) fn is_reproduced_by(&self, replay: &Self) -> bool {
         let same_result = match (&self.result_text, &replay.result_text) {
-            (Some(was), Some(is)) => wording::is_equivalent(was, is),
+            (Some(was), Some(is)) => is_same_text(was, is),
             (was, is) => was == is,
         };
         // Engines differ in which values have a JSON form.
@@ -52,19 +55,33 @@ impl RunResponse {
             was.get() == is.get() || parsed().is_some_and(|(was, is)| is_same_data(&was, &is))
         });
         let same_error = match (&self.error, &replay.error) {
-            (Some(was), Some(is)) => {
-                was.0 == is.0
-                    && (wording::is_equivalent(&was.1, &is.1)
-                        || wording::adds_inner_errors(&was.0, &was.1, &is.1))
-            }
+            (Some(was), Some(is)) => was.0 == is.0 && is_same_text(&was.1, &is.1),
             (was, is) => was == is,
         };
         self.status == replay.status
             && same_result
             && same_json
             && same_error
-            && wording::is_equivalent(&self.output, &replay.output)
+            && is_same_text(&self.output, &replay.output)
     }
+}
+
+fn is_same_text(was: &str, is: &str) -> bool {
+    was == is || without_positions(was) == without_positions(is)
+}
+
+/// Removes lines and columns from stack frames, because those of the built-ins change with every engine.
+fn without_positions(text: &str) -> String {
+    let lines = text.split_inclusive('\n').map(|line| {
+        if !line.contains("    at ") {
+            return line.to_owned();
+        }
+        let mut parts = line.split(':');
+        let start = parts.next();
+        let rest = parts.map(|part| part.trim_start_matches(|next: char| next.is_ascii_digit()));
+        start.into_iter().chain(rest).collect::<Vec<_>>().join(":")
+    });
+    lines.collect()
 }
 
 fn is_same_data(was: &Value, is: &Value) -> bool {
@@ -78,7 +95,7 @@ fn is_same_data(was: &Value, is: &Value) -> bool {
         (Value::Array(was), Value::Array(is)) => {
             was.len() == is.len() && was.iter().zip(is).all(|(was, is)| is_same_data(was, is))
         }
-        (Value::String(was), Value::String(is)) => wording::is_equivalent(was, is),
+        (Value::String(was), Value::String(is)) => is_same_text(was, is),
         _ => was == is,
     }
 }
@@ -101,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn accepts_old_wording_in_result_output_and_error() {
+    fn ignores_only_the_positions_in_stack_frames() {
         let response = |name: &str, message: &str| RunResponse {
             status: Status::Completed,
             result: None,
@@ -109,11 +126,11 @@ mod tests {
             output: format!("{message}\n"),
             error: Some((name.to_owned(), message.to_owned())),
         };
-        let recorded = response("TypeError", "the data has no form as JSON");
-        let current = "the data is not JSON serializable";
+        let recorded = response("TypeError", "a:1\n    at f (main.js:12:3)");
+        let current = "a:1\n    at f (main.js:7:15)";
         assert!(recorded.is_reproduced_by(&response("TypeError", current)));
         assert!(!recorded.is_reproduced_by(&response("RangeError", current)));
-        assert!(!recorded.is_reproduced_by(&response("TypeError", "another message")));
+        assert!(!recorded.is_reproduced_by(&response("TypeError", "a:2\n    at f (main.js:12:3)")));
         let without_error = RunResponse {
             error: None,
             ..response("TypeError", current)

@@ -11,11 +11,13 @@ use common::caller::Owner;
 use common::util::hex;
 use runs::templates::is_python_template;
 
-use super::{Error, Migrator, Obstacle, with_engine_id};
+use super::{Error, Migrator};
 
 /// Maximum number of dependents of each kind that a reply names.
 const LISTED_MAX: usize = 100;
 
+const PROGRAM_REASON: &str = "it has an unfinished durable program, whose steps cannot be replayed; use `mcp-v8 admin \
+                              engines move ENGINE --carry-values`, which moves it once that has finished";
 const TAG_REASON: &str = "a tagged heap is not migrated; run `mcp-v8 session fork ANY NEW --heap HEAP`, migrate NEW, \
                           and run `mcp-v8 tag put` with the tag's value and the new heap";
 
@@ -91,7 +93,9 @@ impl UsageScanner<'_> {
             let name = Name::from_stored(&session.name);
             let programs = self.state.session_programs(&session.id, 1).await?;
             let reason = self.session_reason(session, !programs.rows.is_empty());
-            let reason = with_engine_id(&reason, &hex::encode(&self.engine));
+            // The reasons that earlier releases stored have this placeholder too.
+            let command = format!("move {:.16}", hex::encode(&self.engine));
+            let reason = reason.replace("move ENGINE", &command);
             add(&mut found, name.owner(), name.plain(), &reason);
         }
         found.count = self.state.engine_counts(&self.engine).await?.sessions;
@@ -101,13 +105,15 @@ impl UsageScanner<'_> {
     fn session_reason(&self, session: SessionRecord, has_program: bool) -> String {
         if !session.agent.is_empty() {
             let agent = session.agent;
-            Obstacle::Workspace { agent }.to_string()
+            format!(
+                "it is the workspace of agent {agent}; apply the agent's changes, and delete the agent"
+            )
         } else if let Some(policy) = &self.policy {
             policy_reason(policy, session, has_program)
         } else if has_program {
-            Obstacle::UnfinishedProgram.to_string()
+            PROGRAM_REASON.to_owned()
         } else if session.migration_obstacle.is_empty() {
-            "it has not been migrated; run `mcp-v8 admin engines move ENGINE --carry-values` once all nodes are upgraded"
+            "it has not moved; run `mcp-v8 admin engines move ENGINE --carry-values` once all nodes are upgraded"
                 .to_owned()
         } else {
             session.migration_obstacle
@@ -152,7 +158,7 @@ fn policy_reason(policy: &MovePolicy, session: SessionRecord, has_program: bool)
         _ if has_program && policy.carries_values => {
             "it has an unfinished durable program, and moves once that has finished"
         }
-        _ if has_program => return Obstacle::UnfinishedProgram.to_string(),
+        _ if has_program => return PROGRAM_REASON.to_owned(),
         Some(_) => return session.migration_obstacle,
         None if policy.sweep_percent == 0 => {
             "it moves at its next run; repeat `mcp-v8 admin engines move` with a --sweep-percent to move it sooner"
@@ -173,7 +179,7 @@ fn task_reason(task: &TaskRecord) -> Option<&'static str> {
             "a durable program finishes in the engine in which it started; let it finish, or cancel it",
         )
     } else if task.parent_heap.is_empty() {
-        Some("it runs in a session of this engine; migrate that session")
+        Some("it runs in a session of this engine; move that session")
     } else {
         Some(
             "it starts from a heap of this engine; cancel it, and create it again with a migrated heap or template",

@@ -115,7 +115,7 @@ impl Fixture<'_> {
         let replayed = self.migrate_with_cli("before").await;
         let branch = self.branch(&replayed).await;
         self.rename("before", "after").await;
-        // An interrupted `session migrate` leaves a session with this name.
+        // Up to 0.7.0, an interrupted `session migrate` left a session with this name.
         let partial = eve.runs("after (migrating)", "var n = 3").await["heap"].take();
         self.assert_erases("after", &[original, replayed, branch, partial])
             .await;
@@ -223,7 +223,7 @@ impl Fixture<'_> {
             .take()
     }
 
-    /// Moves the session to a heap like those that `admin engines migrate` makes of a former template: it has a
+    /// Moves the session to a heap like those that `admin engines move` makes of a former template: it has a
     /// template's mark and no session id. That command needs a second engine.
     async fn move_to_replay(&self, session: &str) -> Value {
         let eve = &self.eve;

@@ -16,7 +16,7 @@ use crate::state::erasure::SESSION_IDS_MAX;
 use crate::state::store::{Store, StoreError};
 use crate::state::table::{self, Table};
 
-/// Ends the name of the temporary session in which `mcp-v8 session migrate` replays a history.
+/// Ends the name of the temporary session in which `mcp-v8 session migrate` of 0.7.0 and earlier replays a history.
 const MIGRATION_SUFFIX: &str = " (migrating)";
 
 /// A heap that an object leads to.

@@ -10,12 +10,13 @@ use axum::http::{HeaderMap, Uri, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use common::error_code::ErrorCode;
+use common::hint::HintName;
 use common::util::lenient::Lenient;
 use common::util::{json_text, reserved_key, text};
 use percent_encoding::percent_decode_str;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use service::Services;
-use wire::{JsonKind, LARGE_BODY_HINT, MalformedName, check_names};
+use wire::{JsonKind, MalformedName, check_names};
 
 use super::Problem;
 
@@ -39,7 +40,7 @@ impl FromRequest<Services> for BufferedBody {
                         "the request body exceeds this server's limit of {bytes_max} bytes"
                     ),
                 };
-                Problem::new(ErrorCode::BodyTooLarge, detail).hint(LARGE_BODY_HINT)
+                Problem::new(ErrorCode::BodyTooLarge, detail).hint(HintName::SendLess)
             }
             other => Problem::new(ErrorCode::InvalidRequest, other.body_text()),
         })

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use common::error_code::{CallerError, ErrorCode};
-use common::hint::Reader;
+use common::hint::{Hint, HintName, Reader};
 use common::util::shorten;
 use serde::Serialize;
 use serde_json::json;
@@ -39,6 +39,10 @@ pub struct Problem {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     hint: Option<Cow<'static, str>>,
+    /// The name by which the command line finds its own wording of the hint. Names may change between releases.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    hint_name: Option<HintName>,
     /// The invalid field, parameter or header.
     #[serde(skip_serializing_if = "Option::is_none")]
     field: Option<String>,
@@ -69,6 +73,7 @@ impl Problem {
             detail: shorten::error_message(detail.into()),
             code,
             hint: None,
+            hint_name: None,
             field: None,
             errno: None,
             line: None,
@@ -83,8 +88,10 @@ impl Problem {
     }
 
     /// Adds a hint on how the caller can fix the problem.
-    pub fn hint(mut self, hint: impl Into<Cow<'static, str>>) -> Self {
-        self.hint = Some(hint.into());
+    pub fn hint(mut self, hint: impl Into<Hint>) -> Self {
+        let hint = hint.into();
+        self.hint_name = hint.name();
+        self.hint = Some(hint.into_text());
         self
     }
 
@@ -102,7 +109,10 @@ impl Problem {
 
     /// Words the hint for a reader who cannot use the HTTP API.
     pub(super) fn for_reader(mut self, reader: Reader) -> Self {
-        self.hint = self.hint.map(|hint| reader.adapt_hint(&hint).into());
+        let name = self.hint_name.take();
+        self.hint = self
+            .hint
+            .map(|text| reader.hint(&Hint::new(text, name)).into());
         self
     }
 
@@ -163,8 +173,10 @@ impl<E: CallerError> From<E> for Problem {
         if code == ErrorCode::Internal {
             tracing::error!(%error, "request failed with an internal error");
         }
+        let hint = error.hint();
         Self {
-            hint: error.hint().map(Cow::Borrowed),
+            hint_name: hint.as_ref().and_then(Hint::name),
+            hint: hint.map(Hint::into_text),
             field: error.field().map(str::to_owned).map(shorten::error_message),
             errno: error.errno(),
             retry_after_ms: error.retry_after_ms(),

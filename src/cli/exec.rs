@@ -12,7 +12,7 @@ use bytes::Bytes;
 use commands::Sandbox;
 use common::caller::Caller;
 use common::config::{Config, RunOptions};
-use common::hint::Reader;
+use common::hint::{Hint, HintName, Reader};
 use egress::Egress;
 use futures::StreamExt as _;
 use mcp_client::McpServers;
@@ -266,6 +266,7 @@ pub(super) struct Problem {
     pub code: String,
     detail: String,
     hint: Option<String>,
+    hint_name: Option<HintName>,
     pub field: Option<String>,
 }
 
@@ -286,7 +287,10 @@ pub(super) fn report_refusal(reply: &http_client::Reply) -> anyhow::Result<Exit>
     let detail = Reader::Person.detail(&problem.detail, problem.field.as_deref());
     eprintln!("mcp-v8: {detail} ({})", problem.code);
     if let Some(hint) = problem.hint {
-        eprintln!("{}", Reader::Person.adapt_hint(&hint));
+        eprintln!(
+            "{}",
+            Reader::Person.hint(&Hint::new(hint, problem.hint_name))
+        );
     }
     Ok(Exit::CouldNotRun)
 }

@@ -4,7 +4,7 @@ use std::io::Write;
 
 use agents::code_tool::{is_traceback, without_repeated_cause};
 use anyhow::{Context as _, bail};
-use common::hint::Reader;
+use common::hint::{Hint, HintName, Reader};
 use runs::workspace::FileContents;
 use serde::Deserialize;
 
@@ -35,6 +35,7 @@ struct ErrorReport {
     line: Option<u32>,
     column: Option<u32>,
     hint: Option<String>,
+    hint_name: Option<HintName>,
     #[serde(skip)]
     excerpt: Option<String>,
 }
@@ -54,6 +55,7 @@ impl Report {
         error.excerpt = in_file.or_else(|| source.excerpt(error.stack.as_deref(), position));
         if let Some(hint) = source.host_files.hint(&error.message) {
             error.hint = Some(hint);
+            error.hint_name = None;
         }
         // For a module, the position refers to the generated code that imports it, and the error names the file.
         if source.code.is_none() {
@@ -95,7 +97,7 @@ impl Report {
     /// Prints the warnings to `err`, and then either the result to `out` or the error to `err`.
     pub fn print_end(&self, out: &mut impl Write, err: &mut impl Write) -> std::io::Result<()> {
         for warning in &self.warnings {
-            writeln!(err, "warning: {}", Reader::Person.adapt_hint(warning))?;
+            writeln!(err, "warning: {}", Reader::Person.text(warning))?;
         }
         match (&self.error, &self.result_text) {
             // A script has printed its own error, and the exit code says the rest.
@@ -133,7 +135,10 @@ impl ErrorReport {
             _ => writeln!(err, "({})", self.code)?,
         }
         match &self.hint {
-            Some(hint) => writeln!(err, "{}", Reader::Person.adapt_hint(hint)),
+            Some(text) => {
+                let hint = Hint::new(text.clone(), self.hint_name);
+                writeln!(err, "{}", Reader::Person.hint(&hint))
+            }
             None => Ok(()),
         }
     }

@@ -256,7 +256,7 @@ fn session_id(bytes: &[u8]) -> Result<SessionId, Status> {
 
 /// Like [`error_status`], with the error's hint as the details.
 fn port_status(error: ports::Error) -> Status {
-    let hint = error.hint().unwrap_or_default();
+    let hint = error.hint().as_deref().unwrap_or_default().to_owned();
     let status = error_status(error);
     let metadata = status.metadata().clone();
     Status::with_details_and_metadata(status.code(), status.message(), hint.into(), metadata)

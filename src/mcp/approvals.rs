@@ -7,6 +7,7 @@ use axum::http::request::Parts;
 use common::audit::{AuditUnavailable, Outcome, Protocol};
 use common::caller::Caller;
 use common::error_code::{CallerError, ErrorCode};
+use common::hint::Hint;
 use rmcp::RoleServer;
 use rmcp::model::{
     CallToolResponse, InputRequest, InputRequiredResult, InputResponses, ServerRequest,
@@ -108,7 +109,7 @@ impl CallerError for DecisionError {
         self.inner().code()
     }
 
-    fn hint(&self) -> Option<&'static str> {
+    fn hint(&self) -> Option<Hint> {
         self.inner().hint()
     }
 

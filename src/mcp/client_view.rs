@@ -5,7 +5,7 @@
 use std::sync::{Arc, LazyLock};
 
 use common::config::McpReplies;
-use common::hint::Reader;
+use common::hint::{Hint, Reader};
 use runs::run::StoredReply;
 
 use super::shared::Shared;
@@ -15,9 +15,6 @@ tokio::task_local! {
 }
 
 static ALL_TOOLS: LazyLock<Vec<String>> = LazyLock::new(super::tool_names);
-
-/// Separates the independent remedies of a hint.
-const CLAUSE_SEPARATOR: &str = "; ";
 
 /// The tools that a client is offered, and the form of its replies.
 pub(super) struct ClientView {
@@ -57,22 +54,17 @@ pub(super) fn any_offered(candidates: &[&str]) -> Option<String> {
 }
 
 /// Words a hint for a model, without the remedies that need a tool that the client lacks.
-pub(super) fn usable_hint(hint: &str) -> Option<String> {
-    let hint = Reader::Model.adapt_hint(hint);
-    let clauses: Vec<_> = hint
-        .split(CLAUSE_SEPARATOR)
-        .filter(|clause| missing_tool(clause).is_none())
-        .collect();
-    (!clauses.is_empty()).then(|| clauses.join(CLAUSE_SEPARATOR))
+pub(super) fn usable_hint(hint: &Hint) -> Option<String> {
+    Some(Reader::Model.hint_with_tools(hint, &offers)).filter(|words| !words.is_empty())
 }
 
 /// Rewrites the hint and the warnings of a run for the client.
 pub(super) fn adapt_advice(reply: &mut StoredReply) {
     for warning in &mut reply.warnings {
-        *warning = Reader::Model.adapt_hint(warning);
+        *warning = Reader::Model.text(warning);
     }
     if let Some(error) = &mut reply.error {
-        let hint = error.hint.as_deref().and_then(usable_hint);
+        let hint = error.hint.as_ref().and_then(usable_hint);
         // The code has seen the message, so it must not change.
         let hint = hint.or_else(|| {
             let tool = missing_tool(&error.message)?;
@@ -84,7 +76,7 @@ pub(super) fn adapt_advice(reply: &mut StoredReply) {
     }
 }
 
-/// The first tool in `text` that the client cannot call. `bash` is also a program, so it counts only in backticks.
+/// The first tool in an error message that the client cannot call. `bash` is also a program, so it counts only in backticks.
 fn missing_tool(text: &str) -> Option<&'static str> {
     let is_separator = |character: char| !character.is_alphanumeric() && character != '_';
     let mut words = text.split(is_separator);
@@ -96,4 +88,25 @@ fn missing_tool(text: &str) -> Option<&'static str> {
         let tool = ALL_TOOLS.iter().find(|tool| *tool == word)?;
         (!offers(tool)).then_some(tool.as_str())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use common::hint::HintName;
+
+    use super::*;
+
+    #[test]
+    fn each_clause_of_a_hint_declares_the_tool_that_it_names() {
+        for &name in HintName::ALL {
+            let is_offered = |tool: &str| {
+                assert!(ALL_TOOLS.iter().any(|known| known == tool), "{tool}");
+                false
+            };
+            let words = Reader::Model.hint_with_tools(&name.into(), &is_offered);
+            for tool in ALL_TOOLS.iter() {
+                assert!(!words.contains(tool.as_str()), "{tool}: {words}");
+            }
+        }
+    }
 }

@@ -20,11 +20,11 @@ pub(super) struct ToolError {
 impl<E: CallerError> From<E> for ToolError {
     fn from(error: E) -> Self {
         let mut text = error_message(format!("{}: {error}", error.code()));
-        if let Some(hint) = error.hint().and_then(client_view::usable_hint) {
+        if let Some(hint) = error.hint().as_ref().and_then(client_view::usable_hint) {
             text.push_str(&format!("\nHint: {hint}"));
         }
         // The message may also name a remedy.
-        let mut text = Reader::Model.adapt_hint(&text);
+        let mut text = Reader::Model.text(&text);
         if let Some(retry_after_ms) = error.retry_after_ms() {
             text.push_str(&format!("\nTry again in {retry_after_ms} ms."));
         }
@@ -48,7 +48,7 @@ pub(super) fn error_data(error: &impl CallerError) -> ErrorData {
     let code = error.code();
     record_outcome(code);
     let rpc = i32::try_from(code.json_rpc_code()).unwrap_or(-32603);
-    let hint = error.hint().and_then(client_view::usable_hint);
+    let hint = error.hint().as_ref().and_then(client_view::usable_hint);
     let data = serde_json::json!({ "code": code, "hint": hint });
     ErrorData::new(RpcCode(rpc), error_message(error.to_string()), Some(data))
 }

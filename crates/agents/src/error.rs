@@ -4,6 +4,7 @@ use cluster::node::{ProposeError, ReadError};
 use cluster::proto::{Reason, Refused};
 use cluster::state::StoreError;
 use common::error_code::{CallerError, ErrorCode};
+use common::hint::Hint;
 use common::old_engine::EngineCapability;
 use models::ModelError;
 use runs::{files, run};
@@ -214,11 +215,11 @@ impl CallerError for Error {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
+    fn hint(&self) -> Option<Hint> {
         if let Self::Service(error) = self {
             return error.hint();
         }
-        Some(match self.code() {
+        let text = match self.code() {
             ErrorCode::AgentNotFound => "list the agents to find the id",
             ErrorCode::Forbidden => "ask the server's operator for access",
             ErrorCode::TooManyTasks => "retry later; an operator can raise --tasks-live-max",
@@ -233,7 +234,8 @@ impl CallerError for Error {
             }
             code if code.retryable() => "nothing was done: retry in a moment",
             _ => return None,
-        })
+        };
+        Some(text.into())
     }
 
     fn field(&self) -> Option<&'static str> {

@@ -7,6 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::hint::Hint;
+
 /// Defines [`ErrorCode`] from one row per code, in documentation order. Codes added after the first release come last.
 macro_rules! codes {
     ($(
@@ -289,8 +291,8 @@ pub trait CallerError: std::error::Error {
     /// The public code.
     fn code(&self) -> ErrorCode;
 
-    /// A suggested remedy, worded for HTTP callers. [`crate::hint`] adapts it for MCP and the CLI.
-    fn hint(&self) -> Option<&'static str> {
+    /// A suggested remedy.
+    fn hint(&self) -> Option<Hint> {
         None
     }
 

@@ -7,7 +7,7 @@ use cluster::node::{Cluster, ReadError};
 use cluster::state::{StateReader, StoreError};
 use common::caller::{Caller, Owner};
 use common::error_code::{CallerError, ErrorCode};
-use common::hint::Hint;
+use common::hint::{Hint, HintName};
 use stored_data::cluster_code;
 
 /// The number of hex digits in a full id.
@@ -75,16 +75,17 @@ impl CallerError for Error {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
-        Some(match self {
+    fn hint(&self) -> Option<Hint> {
+        let text = match self {
             Self::NoMatch { kind, .. } => match kind {
-                IdKind::Task => Hint::ListTasks.http(),
+                IdKind::Task => return Some(HintName::ListTasks.into()),
                 IdKind::Agent => "list the agents to find the id",
             },
             Self::Ambiguous { .. } => "give more digits of the id",
             Self::Read(_) => "nothing was done: retry in a moment",
             Self::Store(_) => "see the node's log for details",
-        })
+        };
+        Some(text.into())
     }
 
     fn retry_after_ms(&self) -> Option<u64> {

@@ -8,7 +8,7 @@ use cluster::node::{ProposeError, ReadError};
 use cluster::proto::{Reason, Refused as Refusal};
 use cluster::state::StoreError;
 use common::error_code::{CallerError, ErrorCode};
-use common::hint::Hint;
+use common::hint::{Hint, HintName};
 use common::util::record_file::FileError;
 use stored_data::internal_error::{BrokenInvariant, RecordError};
 use stored_data::quotas::{OverQuota, QuotaError};
@@ -504,29 +504,21 @@ impl CallerError for Error {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
+    fn hint(&self) -> Option<Hint> {
         match self {
             Self::File(_) | Self::Unfit { .. } => {
-                Some("export the session again; truncated or modified files are rejected")
+                Some("export the session again; truncated or modified files are rejected".into())
             }
             Self::Trimmed { .. } => {
-                Some("use a later run; a tag protects a heap from the limit in the [history] table")
+                Some("use a later run; a tag protects a heap from the limit in the [history] table".into())
             }
-            Self::EngineClosed => Some(
-                "`mcp-v8 admin engines list` shows the engines' states; `mcp-v8 session migrate` and `mcp-v8 template \
-                 rebuild` move a session or template to the current engine",
-            ),
-            Self::MayHaveCalled => Some(
-                "check the session and the effects of any external calls before you retry with a new idempotency key",
-            ),
-            Self::Architecture { .. } => Some(
-                "add a node of that architecture, or move the session to this one with `mcp-v8 session migrate`",
-            ),
-            Self::NameClosed { .. } => Some(Hint::CreateSession.http()),
-            Self::ChatName => Some(
-                "use another name; an admin reaches a chat under the owner that `mcp-v8 session list` shows for it",
-            ),
-            Self::Busy { .. } => Some("nothing was changed: send fewer at once, and retry"),
+            Self::EngineClosed => Some("`mcp-v8 admin engines list` shows the engines' states; `mcp-v8 session migrate` and `mcp-v8 template \
+                 rebuild` move a session or template to the current engine".into()),
+            Self::MayHaveCalled => Some("check the session and the effects of any external calls before you retry with a new idempotency key".into()),
+            Self::Architecture { .. } => Some("add a node of that architecture, or move the session to this one with `mcp-v8 session migrate`".into()),
+            Self::NameClosed { .. } => Some(HintName::CreateSession.into()),
+            Self::ChatName => Some("use another name; an admin reaches a chat under the owner that `mcp-v8 session list` shows for it".into()),
+            Self::Busy { .. } => Some("nothing was changed: send fewer at once, and retry".into()),
             Self::Python(error) => error.hint(),
             _ => hint(self.code()),
         }
@@ -553,27 +545,24 @@ impl CallerError for Error {
     }
 }
 
-/// The hint for an exceeded quota.
-pub const QUOTA_HINT: &str = Hint::ShowQuotas.http();
-
 /// The hint for a full disk.
 pub const DISK_FULL_HINT: &str = "an operator must free disk space or lower --disk-free-min-mb; to free space, \
     delete sessions, tasks or tags and then run `mcp-v8 admin reclaim`";
 
-/// Returns the hint for a session error code, worded for HTTP callers. [`common::hint`] adapts it for MCP and the CLI.
-pub fn hint(code: ErrorCode) -> Option<&'static str> {
-    Some(match code {
+/// Returns the hint for a session error code.
+pub fn hint(code: ErrorCode) -> Option<Hint> {
+    let text = match code {
         ErrorCode::SessionsOff => {
             "omit `session` and `heap`, or start the node without --stateless"
         }
-        ErrorCode::SessionNotFound => Hint::ListSessions.http(),
-        ErrorCode::TemplateNotFound => Hint::ListTemplates.http(),
+        ErrorCode::SessionNotFound => return Some(HintName::ListSessions.into()),
+        ErrorCode::TemplateNotFound => return Some(HintName::ListTemplates.into()),
         ErrorCode::PythonOff => "use JavaScript, or ask an operator to enable Python",
         ErrorCode::PythonUnavailable => "nothing ran: retry later; JavaScript is not affected",
         ErrorCode::SessionExists => "choose another name, or delete the existing session first",
         ErrorCode::AgentState => "wait for the agent, cancel it, or work in a fork of the session",
-        ErrorCode::SessionWaiting => Hint::CancelOrFork.http(),
-        ErrorCode::HeapNotFound => Hint::ListHeaps.http(),
+        ErrorCode::SessionWaiting => return Some(HintName::CancelOrFork.into()),
+        ErrorCode::HeapNotFound => return Some(HintName::ListHeaps.into()),
         ErrorCode::HeapMismatch => "read the session's current state, then decide whether to retry",
         ErrorCode::QueueFull => {
             "nothing ran: wait for the session's pending runs to finish, then retry"
@@ -588,8 +577,8 @@ pub fn hint(code: ErrorCode) -> Option<&'static str> {
             "the saved state is intact: move it to the current engine with `mcp-v8 session migrate` or `mcp-v8 template \
              rebuild`, or ask an operator to run `mcp-v8 admin engines resume`"
         }
-        ErrorCode::HeapDamaged => Hint::OpenEarlierHeap.http(),
-        ErrorCode::HeapTooLarge => Hint::OpenSmallerHeap.http(),
+        ErrorCode::HeapDamaged => return Some(HintName::OpenEarlierHeap.into()),
+        ErrorCode::HeapTooLarge => return Some(HintName::OpenSmallerHeap.into()),
         ErrorCode::DiskFull => DISK_FULL_HINT,
         ErrorCode::OlderMember => {
             "nothing was written: upgrade all nodes to the same version; `mcp-v8 admin status` shows their versions"
@@ -601,9 +590,10 @@ pub fn hint(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::RunInterrupted => {
             "check the effects of the earlier run; to run the code again, use a new idempotency key"
         }
-        ErrorCode::QuotaExceeded => QUOTA_HINT,
+        ErrorCode::QuotaExceeded => return Some(HintName::ShowQuotas.into()),
         ErrorCode::Internal => "see the node's log for details",
         code if code.retryable() => "nothing was committed: retry the request in a moment",
         _ => return None,
-    })
+    };
+    Some(text.into())
 }

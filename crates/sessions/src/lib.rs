@@ -93,7 +93,7 @@ use tokio_util::task::TaskTracker;
 pub use self::commit::attempt::{Attempt, AttemptOutcome};
 pub use self::commit::language_of;
 pub use self::deferred_load::DeferredLoad;
-pub use self::error::{DISK_FULL_HINT, Error, QUOTA_HINT, hint};
+pub use self::error::{DISK_FULL_HINT, Error, hint};
 pub use self::fork_warnings::bounded_package_names;
 pub use self::history::carried::CARRIED_RUN_MARK;
 pub use self::history::compare::{Comparison, Difference, PartlyCompared, ValuePreview};

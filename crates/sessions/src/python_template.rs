@@ -6,6 +6,7 @@ use std::time::Duration;
 use cluster::state::Feature;
 use common::caller::Owner;
 use common::error_code::{CallerError, ErrorCode};
+use common::hint::Hint;
 use common::old_engine::{EngineCapability, NOTHING_RAN};
 use worker_protocol::Language;
 
@@ -67,9 +68,9 @@ impl CallerError for PythonError {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
+    fn hint(&self) -> Option<Hint> {
         match self {
-            Self::OldEngine => Some(NOTHING_RAN),
+            Self::OldEngine => Some(NOTHING_RAN.into()),
             _ => super::hint(self.code()),
         }
     }

@@ -6,7 +6,7 @@ use cluster::node::{ProposeError, ReadError};
 use cluster::schedule::MalformedSchedule;
 use cluster::state::{LABELS_MAX, StoreError};
 use common::error_code::{CallerError, ErrorCode};
-use common::hint::Hint;
+use common::hint::{Hint, HintName};
 use runs::run;
 use stored_data::internal_error::{BrokenInvariant, RecordError};
 use stored_data::quotas::OverQuota;
@@ -232,29 +232,30 @@ impl CallerError for Error {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
+    fn hint(&self) -> Option<Hint> {
         match self {
             Self::Approval(error) => return error.hint(),
             Self::Forbidden(error) => return error.hint(),
             Self::Run(error) => return error.hint(),
             Self::Session(error) => return error.hint(),
             Self::Schedule(MalformedSchedule::Zone { .. }) => {
-                return Some("use an IANA name such as Europe/Berlin; the default is UTC");
+                return Some("use an IANA name such as Europe/Berlin; the default is UTC".into());
             }
             Self::Schedule(_) => {
                 return Some(
                     "give minute, hour, day of the month, month and day of the week, as in \
-                     `30 9 * * MON-FRI`; an optional leading sixth field gives seconds",
+                     `30 9 * * MON-FRI`; an optional leading sixth field gives seconds"
+                        .into(),
                 );
             }
             Self::Field { field: "code", .. } => {
-                return Some("fix the code and create the task again");
+                return Some("fix the code and create the task again".into());
             }
             _ => {}
         }
-        Some(match self.code() {
-            ErrorCode::TaskNotFound => Hint::ListTasks.http(),
-            ErrorCode::TaskState => Hint::ShowTask.http(),
+        let text = match self.code() {
+            ErrorCode::TaskNotFound => return Some(HintName::ListTasks.into()),
+            ErrorCode::TaskState => return Some(HintName::ShowTask.into()),
             ErrorCode::TooManyTasks => {
                 "no task was created: retry later; an operator can raise \
                  --tasks-live-max, --tasks-waiting-max and --tasks-per-sec-max"
@@ -267,11 +268,12 @@ impl CallerError for Error {
                  creating a duplicate"
             }
             ErrorCode::DiskFull => sessions::DISK_FULL_HINT,
-            ErrorCode::QuotaExceeded => sessions::QUOTA_HINT,
+            ErrorCode::QuotaExceeded => return Some(HintName::ShowQuotas.into()),
             ErrorCode::Internal => "see the node's log for details",
             code if code.retryable() => "nothing was done: retry in a moment",
             _ => return None,
-        })
+        };
+        Some(text.into())
     }
 
     fn retry_after_ms(&self) -> Option<u64> {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use agents::code_tool::ModelReply;
 use common::error_code::ErrorCode;
+use common::hint::{Hint, HintName};
 use common::util::raw_json;
 use egress::CallRecord;
 use runs::run::{ConsoleLevel, Execution, ExecutionError, KeptProcess, Status};
@@ -136,6 +137,11 @@ pub struct ErrorBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub hint: Option<Cow<'static, str>>,
+    /// The name by which the command line finds its own wording of the hint. Names may change between releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    #[schemars(skip)]
+    pub hint_name: Option<HintName>,
 }
 
 /// A console call, the lines that a write has completed, or one state of a progress bar.
@@ -261,7 +267,8 @@ impl From<ExecutionError> for ErrorBody {
             stack: error.stack,
             line: error.line,
             column: error.column,
-            hint: error.hint,
+            hint_name: error.hint.as_ref().and_then(Hint::name),
+            hint: error.hint.map(Hint::into_text),
         }
     }
 }

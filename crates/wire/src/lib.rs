@@ -55,9 +55,7 @@ pub(crate) use program::WaitingBody;
 pub use program::{ForkedFrom, Overlap, StepBody, StepListBody};
 pub use purge::{PurgeBody, PurgeReportBody};
 pub use reflog::{LEFT_HEAP, LeftHeapBody, ReflogBody};
-pub use request::{
-    ExecutionRequestBody, LARGE_BODY_HINT, LanguageName, ValidationError, target, template,
-};
+pub use request::{ExecutionRequestBody, LanguageName, ValidationError, target, template};
 pub use session::{
     CommitBody, CommitListBody, CreateSessionBody, RenameSessionBody, ResetSessionBody,
     SessionBody, SessionListBody, runs,

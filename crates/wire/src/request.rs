@@ -17,9 +17,6 @@ use serde_json::value::RawValue;
 use sessions::{MalformedHeap, Target};
 use utoipa::ToSchema;
 
-/// The hint for a request body that exceeds the size limit.
-pub const LARGE_BODY_HINT: &str = common::hint::Hint::SendLess.http();
-
 with_shared_fields! {
     /// Code to run.
     #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema, ToSchema)]

@@ -10,7 +10,7 @@ use axum::{Extension, Json};
 use common::audit::AuditNote;
 use common::caller::{Caller, Owner};
 use hyper::upgrade::OnUpgrade;
-use runs::ports::{Connection, Error};
+use runs::ports::Connection;
 use serde::Deserialize;
 use service::Services;
 use service::access::{AuthenticatedCaller, OnExpiry};
@@ -61,10 +61,8 @@ pub async fn processes(
     uri: Uri,
 ) -> Result<Json<ProcessListBody>, Problem> {
     let EmptyQuery {} = input::query(&uri)?;
-    let processes = state.ports.processes(&caller, &name).await;
-    Ok(Json(ProcessListBody {
-        processes: processes.map_err(problem)?,
-    }))
+    let processes = state.ports.processes(&caller, &name).await?;
+    Ok(Json(ProcessListBody { processes }))
 }
 
 /// Connect to a port of a session.
@@ -94,8 +92,7 @@ pub async fn connect(
     let port = parse_port(&port)?;
     AuditNote::update_current(|entry| entry.target.port = Some(port));
     let (upgrade, accept_key) = parse_handshake(&mut request)?;
-    let connection = state.ports.connect(&caller, &name, port).await;
-    let connection = connection.map_err(problem)?;
+    let connection = state.ports.connect(&caller, &name, port).await?;
     let ports = state.ports.clone();
     ports.spawn(serve(state, credential, caller.owner, upgrade, connection));
     let headers = [
@@ -161,12 +158,5 @@ fn parse_handshake(request: &mut Request) -> Result<(OnUpgrade, String), Problem
                 "use `mcp-v8 session forward` or a WebSocket client; a proxy must pass the headers Upgrade and Connection",
             ),
         ),
-    }
-}
-
-fn problem(error: Error) -> Problem {
-    match error.remote_hint().map(str::to_owned) {
-        Some(hint) => Problem::from(error).hint(hint),
-        None => error.into(),
     }
 }

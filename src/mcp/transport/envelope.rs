@@ -5,12 +5,12 @@ use std::borrow::Cow;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::http::{StatusCode, header};
 use axum::response::Response;
-use common::hint::Reader;
+use common::hint::{HintName, Reader};
 use common::util::{json_text, reserved_key, shorten, text};
 use rmcp::model::{ErrorData, JsonRpcError, RequestId};
 use serde::Deserialize;
 use serde_json::error::Category;
-use wire::{JsonKind, LARGE_BODY_HINT, check_names};
+use wire::{JsonKind, check_names};
 
 /// The deepest nesting that `serde_json` parses.
 const DEPTH_MAX: usize = 127;
@@ -77,7 +77,7 @@ pub(super) async fn read_utf8_body(body: Body, bytes_max: usize) -> Result<Bytes
     let body = to_bytes(body, bytes_max).await.map_err(|_| {
         let message = format!(
             "the body is incomplete or exceeds this server's limit of {bytes_max} bytes: {}",
-            Reader::Model.adapt_hint(LARGE_BODY_HINT)
+            Reader::Model.hint(&HintName::SendLess.into())
         );
         let error = ErrorData::invalid_request(message, None);
         Box::new(error_reply(StatusCode::PAYLOAD_TOO_LARGE, None, error))

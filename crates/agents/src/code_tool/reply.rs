@@ -373,7 +373,7 @@ fn warnings(reply: &StoredReply, reader: Reader) -> Vec<String> {
         .and_then(|attachments| discarded_warning(&attachments.discarded))
         .map(|warning| warning + "; or else return `new File([data], name)`");
     let all = reply.warnings.iter().chain(&discarded);
-    all.map(|warning| format!("Warning: {}", reader.adapt_hint(warning)))
+    all.map(|warning| format!("Warning: {}", reader.text(warning)))
         .collect()
 }
 
@@ -430,7 +430,7 @@ fn hint(error: &ExecutionError, reader: Reader) -> String {
     let alternative = limit_advice(error.code)
         .map(|advice| format!(". {advice}"))
         .unwrap_or_default();
-    format!("\nHint: {}{alternative}", reader.adapt_hint(hint))
+    format!("\nHint: {}{alternative}", reader.hint(hint))
 }
 
 fn limit_advice(code: ErrorCode) -> Option<&'static str> {

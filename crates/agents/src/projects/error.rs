@@ -3,6 +3,7 @@
 use std::io;
 
 use common::error_code::{CallerError, ErrorCode};
+use common::hint::Hint;
 use runs::files;
 
 use super::lock::LOCK_DIRECTORY;
@@ -118,8 +119,8 @@ impl CallerError for Error {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
-        Some(match self {
+    fn hint(&self) -> Option<Hint> {
+        let text = match self {
             Self::NotFound { .. } => "a project is a directory directly under PROJECTS_PATH",
             Self::TooLarge { .. } => {
                 "list large files in .gitignore, or raise `project-mb` in the [agents] table"
@@ -141,6 +142,7 @@ impl CallerError for Error {
             Self::Io { .. } => "check the permissions of the server's user; nothing was changed",
             Self::Files(error) => return error.hint(),
             Self::NotConfigured | Self::NothingToUndo => return None,
-        })
+        };
+        Some(text.into())
     }
 }

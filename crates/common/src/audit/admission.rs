@@ -17,6 +17,7 @@ use super::line::Line;
 use super::writer::Message;
 use super::{Audit, Entry, Outcome, QUEUE_CAPACITY};
 use crate::error_code::{CallerError, ErrorCode};
+use crate::hint::Hint;
 
 /// Maximum time that a request waits for a stalled disk or pipe.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,9 +32,10 @@ impl CallerError for AuditUnavailable {
         ErrorCode::AuditUnavailable
     }
 
-    fn hint(&self) -> Option<&'static str> {
+    fn hint(&self) -> Option<Hint> {
         Some(
-            "nothing was done: use another node, or ask the operator to check the audit log's disk",
+            "nothing was done: use another node, or ask the operator to check the audit log's disk"
+                .into(),
         )
     }
 }

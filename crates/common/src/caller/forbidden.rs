@@ -2,7 +2,7 @@
 
 use super::Role;
 use crate::error_code::{CallerError, ErrorCode};
-use crate::hint::Hint;
+use crate::hint::{Hint, HintName};
 
 /// The caller is authenticated but not allowed to perform the operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,7 +25,7 @@ impl CallerError for Forbidden {
         ErrorCode::Forbidden
     }
 
-    fn hint(&self) -> Option<&'static str> {
-        Some(Hint::ShowRole.http())
+    fn hint(&self) -> Option<Hint> {
+        Some(HintName::ShowRole.into())
     }
 }

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 
 use common::error_code::{CallerError, ErrorCode};
+use common::hint::Hint;
 
 use crate::run;
 use crate::workspace::{Failure, FilePath, MalformedPath, Refusal};
@@ -163,31 +164,25 @@ impl CallerError for Error {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
+    fn hint(&self) -> Option<Hint> {
         match self {
-            Self::Path(_) => Some("use a path such as out/chart.svg or /tmp/data.csv"),
-            Self::InArchive { .. } => Some(
-                "create the archive from inside its directory, for example with `tar -C DIRECTORY -c .`",
-            ),
-            Self::NotUtf8 { .. } => Some(
-                "convert the names to UTF-8 first, for example with `convmv -r -f cp1252 -t utf8 --notest DIRECTORY`",
-            ),
-            Self::Sparse { .. } => Some(
-                "create the archive without --sparse, or with --format=gnu; with BSD tar, add --no-read-sparse",
-            ),
+            Self::Path(_) => Some("use a path such as out/chart.svg or /tmp/data.csv".into()),
+            Self::InArchive { .. } => Some("create the archive from inside its directory, for example with `tar -C DIRECTORY -c .`".into()),
+            Self::NotUtf8 { .. } => Some("convert the names to UTF-8 first, for example with `convmv -r -f cp1252 -t utf8 --notest DIRECTORY`".into()),
+            Self::Sparse { .. } => Some("create the archive without --sparse, or with --format=gnu; with BSD tar, add --no-read-sparse".into()),
             Self::Body { .. } => {
-                Some("send the complete body; an archive must be tar, optionally gzipped")
+                Some("send the complete body; an archive must be tar, optionally gzipped".into())
             }
-            Self::TooLarge { .. } => Some("an operator can raise --workspace-mb"),
-            Self::TooMany { .. } => Some("omit the files that the code does not need"),
-            Self::Database { .. } => Some("download the file, or query it with `node:sqlite`"),
+            Self::TooLarge { .. } => Some("an operator can raise --workspace-mb".into()),
+            Self::TooMany { .. } => Some("omit the files that the code does not need".into()),
+            Self::Database { .. } => Some("download the file, or query it with `node:sqlite`".into()),
             Self::NotReturned { .. } => {
-                Some("the session's log lists the `returned_files` of each run")
+                Some("the session's log lists the `returned_files` of each run".into())
             }
             Self::UnknownState { .. } => None,
             Self::Refused(refusal) => refusal.hint(),
             Self::Busy { .. } | Self::Unread(_) | Self::BrokeOff { .. } => {
-                Some("retry the request in a moment")
+                Some("retry the request in a moment".into())
             }
             Self::Session(error) => error.hint(),
             Self::Run(error) => error.hint(),

@@ -3,6 +3,7 @@
 use common::caller::Forbidden;
 use common::error_code::{CallerError, ErrorCode};
 use common::forwarding::EXACT_CODE;
+use common::hint::Hint;
 use tonic::{Code, Status};
 
 use super::CONNECTIONS_MAX;
@@ -79,14 +80,6 @@ impl Error {
             }
         }
     }
-
-    /// The remedy that the session's node sent, which [`CallerError::hint`] cannot return.
-    pub fn remote_hint(&self) -> Option<&str> {
-        match self {
-            Self::Remote { hint, .. } => hint.as_deref(),
-            _ => None,
-        }
-    }
 }
 
 impl CallerError for Error {
@@ -104,19 +97,21 @@ impl CallerError for Error {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
+    fn hint(&self) -> Option<Hint> {
         match self {
             Self::Session(error) => error.hint(),
             Self::Forbidden(error) => error.hint(),
             Self::Commands(error) => error.hint(),
             Self::Port(error) => error.hint(),
-            Self::TooManyConnections { .. } => Some("close some connections, then retry"),
-            Self::Stopping { .. } => Some("retry in a moment, or through another node"),
+            Self::TooManyConnections { .. } => Some("close some connections, then retry".into()),
+            Self::Stopping { .. } => Some("retry in a moment, or through another node".into()),
             Self::Unreachable { .. } => {
-                Some("retry in a moment; if that node has failed, start the server again")
+                Some("retry in a moment; if that node has failed, start the server again".into())
             }
-            Self::OlderNode { .. } => Some("finish upgrading the cluster, then start the server"),
-            Self::Remote { .. } => None,
+            Self::OlderNode { .. } => {
+                Some("finish upgrading the cluster, then start the server".into())
+            }
+            Self::Remote { hint, .. } => hint.clone().map(Hint::from),
         }
     }
 }

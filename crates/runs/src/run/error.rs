@@ -1,7 +1,7 @@
 //! Errors of the execution service, with their codes and hints.
 
 use common::error_code::{CallerError, ErrorCode};
-use common::hint::Hint;
+use common::hint::{Hint, HintName};
 use egress::CorruptJournal;
 use egress::policy::PolicyError;
 use sessions::HeapId;
@@ -332,8 +332,8 @@ impl CallerError for Error {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
-        Some(match self {
+    fn hint(&self) -> Option<Hint> {
+        let text = match self {
             Self::NotFound { .. } => {
                 "only the node that ran an execution keeps it, and only up to a limited age and count \
                  (--execution-ttl-secs, --executions-max)"
@@ -345,8 +345,10 @@ impl CallerError for Error {
                 "retry in a moment; if the node does not recover, the execution is lost"
             }
             Self::NodeNotFound { .. } => "`mcp-v8 admin members` lists the nodes",
-            Self::NotMember => Hint::NotReady.http(),
-            Self::QueueFull { .. } | Self::QueueLarge { .. } => Hint::QueueFull.http(),
+            Self::NotMember => return Some(HintName::NotReady.into()),
+            Self::QueueFull { .. } | Self::QueueLarge { .. } => {
+                return Some(HintName::QueueFull.into());
+            }
             Self::IdempotencyConflict { .. } => {
                 "use a new key for a new request, or repeat the first request unchanged"
             }
@@ -363,9 +365,7 @@ impl CallerError for Error {
                 "request a higher value, or omit the field to use the default"
             }
             Self::DataDirectory { .. } => "use a path in /workspace",
-            Self::FileConflict { .. } => {
-                "stop the process first, or use a `bash` run, which shares the process's files and locks"
-            }
+            Self::FileConflict { .. } => return Some(HintName::StopProcess.into()),
             Self::AllowNet(_) => {
                 "list hosts in the format of `--allow-net`, such as [\"api.example.com\"], or pass [] to allow none"
             }
@@ -381,7 +381,7 @@ impl CallerError for Error {
             }
             Self::Draining => "nothing ran: retry on another node, or in a moment",
             Self::Unavailable { .. } => "nothing ran: retry in a moment",
-            Self::OverQuota(_) => sessions::QUOTA_HINT,
+            Self::OverQuota(_) => return Some(HintName::ShowQuotas.into()),
             Self::Commands(error) => return error.hint(),
             Self::Grant(error) => return error.hint(),
             Self::Files(error) => return error.hint(),
@@ -397,7 +397,8 @@ impl CallerError for Error {
                 "nothing was sent: retry with the same key"
             }
             Self::BrokeOff { .. } => return sessions::hint(ErrorCode::OutcomeUnknown),
-        })
+        };
+        Some(text.into())
     }
 }
 

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use cluster::proto::TaskFailure;
 use common::error_code::ErrorCode;
+use common::hint::{Hint, NamedSpan};
 use serde::{Deserialize, Serialize};
 
 /// Why an execution did not complete.
@@ -23,7 +24,7 @@ pub struct ExecutionError {
     /// The 1-based column number.
     pub column: Option<u32>,
     /// A suggested remedy, if there is one.
-    pub hint: Option<Cow<'static, str>>,
+    pub hint: Option<Hint>,
 }
 
 /// Suffix of the error message of a run that is not retried because it made an external call. Tasks match on this
@@ -75,11 +76,15 @@ struct ExecutionErrorWire {
     /// The real code, if it is newer than the first release. A node that does not know it falls back to `code`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     exact_code: Option<Cow<'static, str>>,
+    /// The named parts of `hint`. Replies of 0.7.0 and earlier have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    hint_names: Vec<NamedSpan>,
 }
 
 impl From<ExecutionError> for ExecutionErrorWire {
     fn from(error: ExecutionError) -> Self {
         let code = error.code.first_release();
+        let (hint, hint_names) = error.hint.map(Hint::into_stored).unzip();
         Self {
             code,
             name: error.name,
@@ -87,7 +92,8 @@ impl From<ExecutionError> for ExecutionErrorWire {
             stack: error.stack,
             line: error.line,
             column: error.column,
-            hint: error.hint,
+            hint,
+            hint_names: hint_names.unwrap_or_default(),
             exact_code: (code != error.code).then(|| error.code.as_str().into()),
         }
     }
@@ -103,7 +109,9 @@ impl From<ExecutionErrorWire> for ExecutionError {
             stack: wire.stack,
             line: wire.line,
             column: wire.column,
-            hint: wire.hint,
+            hint: wire
+                .hint
+                .map(|text| Hint::from_stored(text, wire.hint_names)),
         }
     }
 }

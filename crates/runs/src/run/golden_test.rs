@@ -1,13 +1,14 @@
 //! Checks that the JSON which nodes exchange about executions keeps the format of the first release.
 
 use common::error_code::ErrorCode;
+use common::hint::{Hint, Reader};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sessions::SessionId;
 
 use super::{
-    Event, ExecutionRequest, ForwardedRun, ListPage, OutputQuery, RequestWire, RoutingState,
-    StoredReply,
+    Event, ExecutionError, ExecutionRequest, ForwardedRun, ListPage, OutputQuery, RequestWire,
+    RoutingState, StoredReply,
 };
 use crate::workspace::{FileInputs, RunFileRequest};
 
@@ -78,6 +79,18 @@ fn wire_and_commit_formats_are_stable() {
     assert_round_trips::<ForwardedRun>(SUBMITTED);
     assert_round_trips::<ListPage>(PAGE);
     assert_round_trips::<OutputQuery>(QUERY);
+}
+
+#[test]
+fn a_hint_is_stored_as_its_sentence_beside_its_names() {
+    let error = r#"{"code":"timeout","name":"E","message":"m","stack":null,"line":null,"column":null,"hint":"wait, or raise `timeout_ms`""#;
+    let unnamed = assert_round_trips::<ExecutionError>(&format!("{error}}}"));
+    let unnamed = unnamed.hint.expect("a hint");
+    assert_eq!(Reader::Person.hint(&unnamed), "wait, or raise --timeout-ms");
+    let names = r#""hint_names":[{"name":"raise_timeout","start":9,"end":27}]"#;
+    let named = assert_round_trips::<ExecutionError>(&format!("{error},{names}}}"));
+    let expected = Hint::from("wait, or ").then(Hint::raise("timeout_ms"));
+    assert_eq!(named.hint, Some(expected));
 }
 
 #[test]

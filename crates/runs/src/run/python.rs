@@ -1,7 +1,6 @@
 //! The limits and preconditions of Python runs.
 
 use common::config::{Bound, PerLimit, RunConfig};
-use common::hint::Hint;
 use common::util::{json_text, reserved_key};
 use sessions::{PythonError, Target};
 
@@ -20,11 +19,10 @@ const SCIPY_MODULES: [&str; 4] = ["scipy", "sklearn", "seaborn", "statsmodels"];
 
 /// The warning for a run that had to load the interpreter, although the node has a template for that.
 pub(super) fn slow_start_warning() -> String {
-    format!(
-        "this run had to load Python, which is slow and takes storage, because its session or template began without \
-         it. Next time, {}",
-        Hint::StartWithPython.http()
-    )
+    "this run had to load Python, which is slow and takes storage, because its session or template began without it. \
+     Next time, make the session's first run a Python one. Over HTTP, the upload, run or request that creates the \
+     session can instead set `template` to \"python\""
+        .to_owned()
 }
 
 /// The limits of a Python run whose request has no overrides. They lie between the configured defaults and maximums.

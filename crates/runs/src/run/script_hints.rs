@@ -1,14 +1,27 @@
 //! Hints for common script errors, most of which come from assuming Node, a browser or a function body.
 
 use common::error_code::ErrorCode;
-use common::hint::Hint;
+use common::hint::{Hint, HintName};
 use common::old_engine::EngineCapability;
 use worker_protocol::ScriptError;
 
 use super::StoredReply;
 
 /// Returns a hint if the script error is a common mistake.
-pub(super) fn hint(error: &ScriptError) -> Option<&'static str> {
+pub(super) fn hint(error: &ScriptError) -> Option<Hint> {
+    let undefined = error.message.strip_suffix(" is not defined");
+    if error.name == "ReferenceError" && undefined.is_some_and(is_type_name) {
+        return Some(HintName::RunAsTypeScript.into());
+    }
+    hint_for_all_readers(error).map(Hint::from)
+}
+
+fn is_type_name(name: &str) -> bool {
+    const TYPES: &str = "number string boolean any unknown never object bigint symbol Record Partial Readonly Pick Omit";
+    TYPES.split(' ').any(|known| known == name)
+}
+
+fn hint_for_all_readers(error: &ScriptError) -> Option<&'static str> {
     let message = error.message.as_str();
     // The 0.1.0 engine has no error code for these. It is a released binary, so its wording cannot change.
     if message.starts_with("import and export are not available")
@@ -96,13 +109,13 @@ pub(super) fn add_python_hint(reply: &mut StoredReply, features_json: &str, has_
     }
     let features: serde_json::Value = serde_json::from_str(features_json).unwrap_or_default();
     let hint = if has_python {
-        Hint::RunAsPython.http()
+        HintName::RunAsPython.into()
     } else if features.get("commands").is_some() {
-        Hint::RunPythonCommand.http()
+        HintName::RunPythonCommand.into()
     } else {
-        "if this is Python, rewrite it: only JavaScript and TypeScript run here"
+        "if this is Python, rewrite it: only JavaScript and TypeScript run here".into()
     };
-    error.hint = Some(hint.into());
+    error.hint = Some(hint);
 }
 
 fn is_missing_timer_method(message: &str) -> bool {
@@ -158,10 +171,6 @@ fn undefined_name_hint(name: &str) -> Option<&'static str> {
         "window" | "document" | "localStorage" | "sessionStorage" | "alert" => {
             "browser page APIs are not available; use `globalThis` for globals, and a session to keep variables"
         }
-        "number" | "string" | "boolean" | "any" | "unknown" | "never" | "object" | "bigint"
-        | "symbol" | "Record" | "Partial" | "Readonly" | "Pick" | "Omit" => {
-            "if this is a type, set `language` to `typescript`: JavaScript parses `f<T>(x)` as two comparisons"
-        }
         _ => return None,
     })
 }
@@ -196,7 +205,7 @@ fn syntax_hint(message: &str) -> Option<&'static str> {
 mod tests {
     use super::*;
 
-    fn hint_for(name: &str, message: &str) -> Option<&'static str> {
+    fn hint_for(name: &str, message: &str) -> Option<Hint> {
         hint(&ScriptError {
             name: name.to_owned(),
             message: message.to_owned(),
@@ -230,7 +239,7 @@ mod tests {
             ("SyntaxError", "Unexpected token ':'", "parentheses"),
             ("TypeError", "\"\" is not a function", "```"),
         ] {
-            let hint = hint_for(name, message).unwrap_or_default();
+            let hint = hint_for(name, message).expect(message);
             assert!(hint.contains(word), "{message}: {hint}");
         }
         assert_eq!(hint_for("ReferenceError", "total is not defined"), None);

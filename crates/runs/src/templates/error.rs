@@ -3,6 +3,7 @@
 use base::cluster_settings::TEMPLATE_TEXT_BYTES_MAX;
 use cluster::state::{OWNER_TEMPLATES_MAX, TEMPLATES_MAX};
 use common::error_code::{CallerError, ErrorCode};
+use common::hint::Hint;
 
 use super::NAME_BYTES_MAX;
 use crate::run;
@@ -101,8 +102,8 @@ impl CallerError for Error {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
-        Some(match self {
+    fn hint(&self) -> Option<Hint> {
+        let text = match self {
             Self::Name | Self::Description | Self::Shared => return None,
             Self::Failed { error, .. } if !is_too_large(error) => {
                 "no template was changed: correct the code and create the template again"
@@ -120,7 +121,8 @@ impl CallerError for Error {
                 ErrorCode::OutcomeUnknown => "read the template to see whether it was written",
                 _ => return error.hint(),
             },
-        })
+        };
+        Some(text.into())
     }
 
     fn field(&self) -> Option<&'static str> {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use common::error_code::{CallerError as _, ErrorCode};
+use common::hint::Hint;
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde::Deserialize;
 use worker_protocol::{Done, PICTURES_MAX, ResultFile, picture_type};
@@ -49,20 +50,20 @@ pub(crate) enum UndeliveredFile {
 
 impl UndeliveredFile {
     /// The error code and the remedy.
-    pub(crate) fn code_and_hint(&self) -> (ErrorCode, &'static str) {
+    pub(crate) fn code_and_hint(&self) -> (ErrorCode, Hint) {
         match self {
             Self::Refused(refusal) => (
                 refusal.code(),
-                "check that the code writes each path in `return_files`; to return whatever it writes, name a directory",
+                "check that the code writes each path in `return_files`; to return whatever it writes, name a directory".into(),
             ),
             Self::TooLarge { .. } | Self::ResultTooLarge { .. } => (
                 ErrorCode::ResultTooLarge,
-                "raise `result_bytes`, or write the file in a session and download it from there",
+                Hint::raise("result_bytes").then(", or write the file in a session and download it from there"),
             ),
-            Self::Hidden { .. } => (ErrorCode::FileConflict, "rename one of them"),
+            Self::Hidden { .. } => (ErrorCode::FileConflict, "rename one of them".into()),
             Self::Unreadable { .. } => (
                 ErrorCode::Unavailable,
-                "if the run has a session, download the file from there",
+                "if the run has a session, download the file from there".into(),
             ),
         }
     }

@@ -1,7 +1,7 @@
 //! Errors that callers get when a request cannot read or write a workspace file.
 
 use common::error_code::{CallerError, ErrorCode};
-use common::hint::Hint;
+use common::hint::{Hint, HintName};
 use common::old_engine::EngineCapability;
 use serde::Deserialize;
 
@@ -104,9 +104,9 @@ impl CallerError for Refusal {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
-        Some(match self {
-            Self::NotFound { .. } => Hint::ListFiles.http(),
+    fn hint(&self) -> Option<Hint> {
+        let text = match self {
+            Self::NotFound { .. } => return Some(HintName::ListFiles.into()),
             Self::Kind {
                 errno: "EEXIST", ..
             } => "use another path, or remove the existing entry; a move can also set `overwrite`",
@@ -117,6 +117,7 @@ impl CallerError for Refusal {
             Self::Changed { .. } => "read the file again, then retry if the change still applies",
             Self::Full { .. } => "remove unneeded files, for example with `fs.rmSync`",
             Self::NoFiles | Self::NoMoves => return None,
-        })
+        };
+        Some(text.into())
     }
 }

@@ -1,6 +1,7 @@
 //! Errors of chats, with their error codes and hints.
 
 use common::error_code::{CallerError, ErrorCode};
+use common::hint::Hint;
 use runs::workspace::{FilePath, MalformedPath, Refusal};
 use runs::{files, run, templates};
 
@@ -88,14 +89,14 @@ impl CallerError for Error {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
+    fn hint(&self) -> Option<Hint> {
         match self {
             Self::NotText { .. } | Self::TooLarge { .. } => {
-                Some("read the file with code, or download it")
+                Some("read the file with code, or download it".into())
             }
             // The usual hint names a route that Open WebUI cannot reach.
             _ if self.code() == ErrorCode::FileNotFound => {
-                Some("list the directory to see which files exist")
+                Some("list the directory to see which files exist".into())
             }
             _ => self.source_error()?.hint(),
         }

@@ -4,11 +4,11 @@ use base::names::NAME_BYTES_MAX;
 use cluster::node::{ProposeError, ReadError};
 use cluster::state::{StoreError, TAG_VALUE_BYTES_MAX};
 use common::error_code::{CallerError, ErrorCode};
-use common::hint::Hint;
+use common::hint::{Hint, HintName};
 use stored_data::cluster_code;
 use stored_data::quotas::OverQuota;
 
-use crate::{DISK_FULL_HINT, HeapId, QUOTA_HINT};
+use crate::{DISK_FULL_HINT, HeapId};
 
 /// The reason that a tag could not be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -110,26 +110,27 @@ impl CallerError for Error {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
-        Some(match self.code() {
+    fn hint(&self) -> Option<Hint> {
+        let text = match self.code() {
             ErrorCode::VersionMismatch => {
                 "read the tag again, then decide whether to retry; if_version 0 means that the tag must not exist"
             }
             ErrorCode::TagTooLarge => {
                 "tags are for small values: split the value or store it elsewhere"
             }
-            ErrorCode::TagNotFound => Hint::ListTags.http(),
+            ErrorCode::TagNotFound => return Some(HintName::ListTags.into()),
             ErrorCode::TagExists => "delete one of the two tags first",
-            ErrorCode::HeapNotFound => Hint::ListTagTargets.http(),
+            ErrorCode::HeapNotFound => return Some(HintName::ListTagTargets.into()),
             ErrorCode::OutcomeUnknown => {
                 "read the tag to check; a write with if_version can be retried without being applied twice"
             }
             ErrorCode::DiskFull => DISK_FULL_HINT,
-            ErrorCode::QuotaExceeded => QUOTA_HINT,
+            ErrorCode::QuotaExceeded => return Some(HintName::ShowQuotas.into()),
             ErrorCode::Internal => "see the node's log for details",
             code if code.retryable() => "nothing was changed: retry the request in a moment",
             _ => return None,
-        })
+        };
+        Some(text.into())
     }
 
     fn retry_after_ms(&self) -> Option<u64> {

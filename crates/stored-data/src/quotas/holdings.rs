@@ -5,6 +5,7 @@ use cluster::proto::OwnerRecord;
 use cluster::state::StoreError;
 use common::caller::Owner;
 use common::error_code::{CallerError, ErrorCode};
+use common::hint::Hint;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -54,8 +55,8 @@ impl CallerError for HoldingsError {
         ErrorCode::Internal
     }
 
-    fn hint(&self) -> Option<&'static str> {
-        Some("see the node's log for details")
+    fn hint(&self) -> Option<Hint> {
+        Some("see the node's log for details".into())
     }
 }
 

@@ -8,6 +8,7 @@ use base::names::Name;
 use cluster::proto::{TaskApproval, TaskRecord};
 use common::caller::{Owner, Principal};
 use common::error_code::{CallerError, ErrorCode};
+use common::hint::Hint;
 use common::util::clock::rfc3339;
 use runs::run::program::Step;
 use schemars::JsonSchema;
@@ -191,10 +192,11 @@ impl CallerError for ApprovalError {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
-        Some(match self.code() {
+    fn hint(&self) -> Option<Hint> {
+        let text = match self.code() {
             ErrorCode::Forbidden => "ask an approver to run `mcp-v8 approvals`",
             _ => "`mcp-v8 approvals` lists the open approvals",
-        })
+        };
+        Some(text.into())
     }
 }

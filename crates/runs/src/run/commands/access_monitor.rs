@@ -7,6 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use commands::{CommandSpec, NetworkFailures};
 use common::config::{CommandsConfig, Mount, ProjectAccess};
+use common::hint::Hint;
 
 use super::process::Process;
 use super::protected_files::ProtectedFiles;
@@ -140,11 +141,11 @@ impl AccessMonitor {
         if (network.is_some() || !denials.is_empty())
             && let Some(error) = &mut reply.error
         {
-            let mut hint = NETWORK_TIMEOUT_HINT.to_owned();
-            if let Some(usual) = &error.hint {
-                hint.extend([". Otherwise, ", usual]);
+            let mut hint = Hint::from(NETWORK_TIMEOUT_HINT);
+            if let Some(usual) = error.hint.take() {
+                hint = hint.then(". Otherwise, ").then(usual);
             }
-            error.hint = Some(hint.into());
+            error.hint = Some(hint);
         }
         let warnings = mounts.into_iter().chain(network).chain(denials);
         reply.warnings.extend(warnings);

@@ -600,7 +600,9 @@ impl LiveCommands {
             .get(&id)
             .is_some_and(|command| command.is_sync);
         if is_sync && let Some(port) = self.process(id)?.listening_port(&[]) {
-            self.state().warnings.add(server_advice(port, false));
+            self.state()
+                .warnings
+                .add(server_advice(port, false).to_string());
         }
         self.send(id, |process| process.signal(signal))
     }

@@ -242,10 +242,12 @@ impl RunCommands {
             && let Some(port) = commands.listening_port()
         {
             let mut hint = warnings::server_advice(port, commands.may_keep());
-            if let Some(usual) = &error.hint {
-                hint.extend([". If it would have ended by itself, ", usual]);
+            if let Some(usual) = error.hint.take() {
+                hint = hint
+                    .then(". If it would have ended by itself, ")
+                    .then(usual);
             }
-            error.hint = Some(hint.into());
+            error.hint = Some(hint);
         }
     }
 

@@ -2,6 +2,7 @@
 
 use common::config::CommandsConfig;
 use common::error_code::{CallerError, ErrorCode};
+use common::hint::Hint;
 use common::old_engine::{EngineCapability, NOTHING_RAN};
 use common::util::shorten;
 use serde::Deserialize;
@@ -56,8 +57,8 @@ impl CallerError for CommandsError {
         matches!(self, Self::KeepingOff | Self::KeepingNeedsSession).then_some("keep_processes")
     }
 
-    fn hint(&self) -> Option<&'static str> {
-        matches!(self, Self::OldEngine(_)).then_some(NOTHING_RAN)
+    fn hint(&self) -> Option<Hint> {
+        matches!(self, Self::OldEngine(_)).then(|| NOTHING_RAN.into())
     }
 }
 
@@ -204,12 +205,12 @@ pub(in crate::run) fn timed_out(limits: &Limits, timeout_ms_max: u64) -> StoredR
         "the command timed out after {} ms and was killed",
         limits.run.timeout.as_millis()
     );
-    let hint = format!(
-        "raise `timeout_ms`, up to {timeout_ms_max} on this server (`timeout-secs-max` of [commands])"
-    );
+    let hint = Hint::raise("timeout_ms").then(format!(
+        ", up to {timeout_ms_max} on this server (`timeout-secs-max` of [commands])"
+    ));
     StoredReply {
         error: Some(ExecutionError {
-            hint: Some(hint.into()),
+            hint: Some(hint),
             ..ExecutionError::new(ErrorCode::Timeout, "TimeoutError", message)
         }),
         ..StoredReply::new(Status::TimedOut)

@@ -1,6 +1,7 @@
 //! The warnings about files that a run or its commands have lost, and about servers.
 
 use commands::checkout::Changes;
+use common::hint::{Hint, HintName};
 use common::old_engine::EngineCapability;
 
 use super::kept::{KeptProcess, distinct_names};
@@ -52,18 +53,16 @@ impl CommandWarnings {
 }
 
 /// The remedy for a server that ran until it was killed. `may_keep` is whether the run could have kept its processes.
-pub(super) fn server_advice(port: u16, may_keep: bool) -> String {
+pub(super) fn server_advice(port: u16, may_keep: bool) -> Hint {
     if may_keep {
-        return format!(
-            "the command was listening on port {port}. Start a server in the background (`SERVER &`) with \
-             `keep_processes`, and query it in later commands"
-        );
+        return Hint::from(format!("the command was listening on port {port}. "))
+            .then(HintName::KeepServer);
     }
     format!(
         "the command was listening on port {port}. A server ends with its command, so start it in the background and \
          query it in the same command: `SERVER >/tmp/log 2>&1 & curl -s --retry 30 --retry-connrefused --retry-delay 1 \
          http://localhost:{port}/; kill $!`"
-    )
+    ).into()
 }
 
 /// The warning about kept processes that have been ended. `kept.js` in the worker writes the same one.

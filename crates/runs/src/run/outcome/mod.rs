@@ -1,10 +1,10 @@
 //! Converts the outcome of a worker process into the reply for the caller.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use common::config::RunConfig;
 use common::error_code::{CallerError as _, ErrorCode};
+use common::hint::{Hint, HintName};
 use common::util::reserved_key::{self, RESERVED_KEY};
 use common::util::shorten::truncated;
 use serde_json::value::RawValue;
@@ -104,7 +104,7 @@ pub(super) fn report_undelivered(reply: &mut StoredReply, files: &[UndeliveredFi
     let message = format!("the code ran to completion, but {message}");
     reply.status = Status::Failed;
     reply.error = Some(ExecutionError {
-        hint: Some(hint.into()),
+        hint: Some(hint),
         ..ExecutionError::new(code, "FileNotReturned", message)
     });
 }
@@ -152,7 +152,7 @@ pub(super) fn over_quota(error: &QuotaError) -> StoredReply {
         error.code(),
         "OverQuota",
         format!("the execution was stopped: {error}"),
-        Some(sessions::QUOTA_HINT.into()),
+        Some(HintName::ShowQuotas.into()),
     )
 }
 
@@ -168,7 +168,7 @@ pub(super) fn not_run(error: &Error) -> StoredReply {
         error.code(),
         name,
         error.to_string(),
-        error.hint().map(Cow::Borrowed),
+        error.hint(),
     )
 }
 
@@ -195,7 +195,7 @@ pub fn with_commit_hint(mut reply: StoredReply, is_committed: bool) -> StoredRep
             false => "nothing that this run changed is kept",
         };
         error.hint = Some(match error.hint.take() {
-            Some(hint) => format!("{hint}; {state}").into(),
+            Some(hint) => hint.then("; ").then(state),
             None => state.into(),
         });
     }
@@ -245,7 +245,7 @@ fn failed(
     code: ErrorCode,
     name: &str,
     message: String,
-    hint: Option<Cow<'static, str>>,
+    hint: Option<Hint>,
 ) -> StoredReply {
     let message = truncated(message, MESSAGE_BYTES_MAX);
     StoredReply {
@@ -281,7 +281,7 @@ fn timed_out(report: &TimeoutReport, limits: &Limits, config: &RunConfig) -> Sto
     let message = format!("the run timed out after {timeout_ms} ms{activity}");
     let stack = innermost.map(|_| format!("TimeoutError: {message}\n{}", report.stack));
     let raise = raise_limit_hint("timeout_ms", "timeout-secs", config.limits.timeout_ms.max);
-    let hint = Some(format!("{advice}{raise}").into());
+    let hint = Some(Hint::from(advice).then(raise));
     let mut reply = failed(
         Status::TimedOut,
         ErrorCode::Timeout,
@@ -314,11 +314,8 @@ fn out_of_memory(cause: OomCause, limits: &Limits, config: &RunConfig) -> Stored
                 "the run's memory exceeded {} MiB",
                 limits.run.memory_bytes_max / MIB
             ),
-            format!(
-                "{}; `heap_mb` and `array_buffer_mb` count towards it",
-                raise_limit_hint("memory_mb", "memory-mb", config.limits.memory_mb.max)
-            )
-            .into(),
+            raise_limit_hint("memory_mb", "memory-mb", config.limits.memory_mb.max)
+                .then("; `heap_mb` and `array_buffer_mb` count towards it"),
         ),
         OomCause::System => (
             ErrorCode::SystemMemory,
@@ -391,13 +388,11 @@ fn from_done(done: Done, limits: &Limits, config: &RunConfig) -> StoredReply {
 
 fn from_script_error(error: ScriptError, limits: &Limits, config: &RunConfig) -> StoredReply {
     let script_hint = if error.hint.is_empty() {
-        script_hints::hint(&error)
-            .filter(|_| !limits.is_python)
-            .map(Cow::from)
+        script_hints::hint(&error).filter(|_| !limits.is_python)
     } else {
         Some(truncated(error.hint.clone(), 2048).into())
     };
-    let (code, hint): (_, Option<Cow<'static, str>>) = match error.kind() {
+    let (code, hint): (_, Option<Hint>) = match error.kind() {
         ErrorKind::Thrown => (ErrorCode::ScriptError, script_hint),
         ErrorKind::Syntax => (ErrorCode::SyntaxError, script_hint),
         ErrorKind::NeverSettles => (
@@ -418,16 +413,15 @@ fn from_script_error(error: ScriptError, limits: &Limits, config: &RunConfig) ->
         ErrorKind::ArrayBufferLimit => (
             ErrorCode::ArrayBufferLimit,
             Some(
-                format!(
-                    "ArrayBuffers are limited to {} MiB in total; {}",
+                Hint::from(format!(
+                    "ArrayBuffers are limited to {} MiB in total; ",
                     limits.run.array_buffer_bytes_max >> 20,
-                    raise_limit_hint(
-                        "array_buffer_mb",
-                        "array-buffer-mb",
-                        config.limits.array_buffer_mb.max
-                    )
-                )
-                .into(),
+                ))
+                .then(raise_limit_hint(
+                    "array_buffer_mb",
+                    "array-buffer-mb",
+                    config.limits.array_buffer_mb.max,
+                )),
             ),
         ),
         ErrorKind::ResultLimit => (ErrorCode::ResultTooLarge, None),
@@ -459,8 +453,8 @@ fn from_script_error(error: ScriptError, limits: &Limits, config: &RunConfig) ->
 }
 
 /// Builds a hint that names the request field and the server flag that raise a limit.
-fn raise_limit_hint(field: &str, flag: &str, max: u64) -> Cow<'static, str> {
-    format!("raise `{field}`, up to {max} on this server (--{flag}-max)").into()
+fn raise_limit_hint(field: &str, flag: &str, max: u64) -> Hint {
+    Hint::raise(field).then(format!(", up to {max} on this server (--{flag}-max)"))
 }
 
 #[cfg(test)]

@@ -58,7 +58,7 @@ impl Plan {
         let share = pick(rng, &[10, 20, 40]);
         let mut faults = vec![pick(rng, Fault::ALL)];
         faults.extend(Fault::ALL.iter().filter(|_| chance(rng, share)));
-        let old_level = chance(rng, 15).then(|| pick(rng, &[10, 11]));
+        let old_level = chance(rng, 15).then_some(cluster::state::LEVEL_MIN);
         faults.extend(old_level.map(|_| Fault::Upgrade));
         let joiner_roles = [
             JoinerRole::Voter,

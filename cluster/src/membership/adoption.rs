@@ -2,7 +2,6 @@
 
 use base::ids::{ClusterId, MalformedId, NodeName};
 
-use super::joiner_level::LEVEL_OF_0_1_0;
 use super::marker::{Marker, MembershipState};
 use crate::proto::AdoptRequest;
 use crate::state::LEVEL;
@@ -47,10 +46,9 @@ impl TryFrom<AdoptRequest> for Adoption {
             .iter()
             .map(|id| ClusterId::try_from(&id[..]));
         // An older founder sends no founding level, but is itself a member that may not have reported its level.
-        let founder_level = request.level.max(LEVEL_OF_0_1_0);
-        let is_older_founder = !request.start && founder_level < LEVEL;
+        let is_older_founder = !request.start && request.level < LEVEL;
         Ok(Self {
-            founding_level: (request.founding_level).or(is_older_founder.then_some(founder_level)),
+            founding_level: (request.founding_level).or(is_older_founder.then_some(request.level)),
             name: request.name,
             cluster_id: ClusterId::try_from(&request.cluster_id[..])?,
             supersedes: supersedes.collect::<Result<_, _>>()?,
@@ -126,6 +124,7 @@ impl Adoption {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state::LEVEL_MIN;
 
     fn adoption(cluster_id: ClusterId, supersedes: &[ClusterId], from: &str) -> Adoption {
         Adoption {
@@ -192,11 +191,10 @@ mod tests {
             marker.founding_level()
         };
         assert_eq!(stored(LEVEL, None, false), None);
-        assert_eq!(stored(LEVEL, Some(11), false), Some(11));
-        assert_eq!(stored(LEVEL, Some(11), true), Some(11));
-        assert_eq!(stored(12, None, false), Some(12));
-        assert_eq!(stored(0, None, false), Some(LEVEL_OF_0_1_0));
-        assert_eq!(stored(12, None, true), None);
+        assert_eq!(stored(LEVEL, Some(LEVEL_MIN), false), Some(LEVEL_MIN));
+        assert_eq!(stored(LEVEL, Some(LEVEL_MIN), true), Some(LEVEL_MIN));
+        assert_eq!(stored(LEVEL_MIN, None, false), Some(LEVEL_MIN));
+        assert_eq!(stored(LEVEL_MIN, None, true), None);
     }
 
     #[test]

@@ -16,15 +16,13 @@ use std::time::{Duration, Instant};
 
 use base::ids::{ClusterId, NodeName};
 
-use super::discover::{Discovery, PeerInfo, discover, identify_request};
-use super::joiner_level::LEVEL_OF_0_1_0;
+use super::discover::{Discovery, PeerInfo, discover, identify_request, refuse_old_peers};
 use super::marker::{Marker, MarkerError, MembershipState, Plan, PlannedMember};
 use super::shared_directory::SharedDirectory;
 use crate::node::{Failure, Options, Phase};
 use crate::peers::Peers;
 use crate::proto::peer_client::PeerClient;
 use crate::proto::{AdoptRequest, JoinRequest};
-use crate::state::Feature;
 
 /// Interval between two rounds of contacting the peers.
 const ROUND_INTERVAL: Duration = Duration::from_millis(300);
@@ -140,28 +138,10 @@ impl Bootstrap<'_> {
             // Another node adopted this one during the calls, so the peers are expected to know its name.
             return Ok(());
         }
-        let architecture = self.options.facts.architecture();
-        let older: Vec<_> = found
-            .extract_if(.., |peer| !peer.works_with(architecture))
-            .collect();
-        missing.extend(older.iter().map(|peer| {
-            format!(
-                "{} (its version supports only x86_64: upgrade it)",
-                peer.route
-            )
-        }));
-        if self.options.compute {
-            // An older member would admit this node as an ordinary learner.
-            for peer in
-                found.extract_if(.., |peer| peer.level < Some(Feature::ComputeNodes.level()))
-            {
-                missing.push(format!(
-                    "{} (its version does not support compute nodes: upgrade it)",
-                    peer.route
-                ));
-            }
-        }
         let has_member = found.iter().any(|peer| peer.member);
+        // An old node that is not a member cannot get in, so it does not keep this one from joining.
+        found.retain(|peer| !has_member || peer.member || !peer.is_too_old());
+        refuse_old_peers(&found)?;
         if self.is_founder() && has_member && !marker.removed {
             self.home
                 .mark_cluster_found()
@@ -183,10 +163,7 @@ impl Bootstrap<'_> {
                 break;
             }
         }
-        if !older.is_empty() {
-            // Neither join nor form a cluster until those peers have been upgraded.
-            progress.majority_since = None;
-        } else if !members.is_empty() {
+        if !members.is_empty() {
             // Rotate, because a member that answers may be cut off from the leader.
             let peer = members[progress.join_attempts % members.len()];
             progress.join_attempts += 1;
@@ -241,8 +218,7 @@ impl Bootstrap<'_> {
     }
 
     fn refuse_if_known(&self, marker: &Marker, peer: &PeerInfo) -> Result<(), Failure> {
-        let can_replace = peer.asker_is_learner
-            || (self.replaces_voter() && peer.level >= Some(Feature::ComputeNodes.level()));
+        let can_replace = peer.asker_is_learner || self.replaces_voter();
         match peer.asker {
             Some((node, directory)) if directory != Some(marker.directory_id) && !can_replace => {
                 Err(Failure::Known {
@@ -264,7 +240,6 @@ impl Bootstrap<'_> {
     }
 
     /// The configured peers that replied, plus this node, numbered by their position in the sorted list of names.
-    /// A peer is left out if another one is too old for its architecture.
     fn candidates(&self, marker: &Marker, found: &[PeerInfo]) -> Vec<PlannedMember> {
         let mut named: Vec<_> = self.options.peers.iter().collect();
         named.sort_by(|a, b| a.name.cmp(&b.name));
@@ -276,8 +251,7 @@ impl Bootstrap<'_> {
                 }
                 let answer = found
                     .iter()
-                    .find(|found| found.name == peer.name.as_str())
-                    .filter(|answer| found.iter().all(|it| it.works_with(answer.architecture)))?;
+                    .find(|found| found.name == peer.name.as_str())?;
                 Some(PlannedMember {
                     node,
                     name: peer.name.clone(),
@@ -296,7 +270,7 @@ impl Bootstrap<'_> {
                 .any(|member| member.name.as_str() == peer.name)
         };
         let mut levels: BTreeSet<u32> = (found.iter().filter(is_planned))
-            .map(|peer| peer.level.unwrap_or(LEVEL_OF_0_1_0))
+            .map(|peer| peer.level)
             .collect();
         levels.insert(self.options.level);
         levels.first().copied().filter(|_| levels.len() > 1)

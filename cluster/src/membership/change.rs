@@ -116,14 +116,9 @@ impl Members {
         replaces_voter: bool,
         deadline: Instant,
     ) -> Result<u64, ChangeError> {
-        // Followers check this too, because the leader that they would forward to may be the older member.
-        joiner_level::check_architecture(&self.0, joiner.architecture)?;
-        if joiner.compute {
-            joiner_level::check_compute(&self.0, deadline).await?;
-        }
         let member = self.require_leader()?.parts;
         let (name, address) = (joiner.name.as_str(), joiner.route.address.as_str());
-        let level = joiner_level::check(&self.0, joiner).await?;
+        joiner_level::check(&self.0, joiner)?;
         Box::pin(self.vacate_name(joiner, replaces_voter, deadline)).await?;
         let register = Kind::RegisterNode(RegisterNode {
             name: name.to_owned(),
@@ -159,7 +154,7 @@ impl Members {
             .get_node(&node)
             .is_none()
         {
-            joiner_level::record(&self.0, node, address, level, deadline).await?;
+            joiner_level::record(&self.0, node, address, joiner.level, deadline).await?;
             let entry = Member {
                 name: name.to_owned(),
                 address: address.to_owned(),
@@ -522,9 +517,7 @@ impl From<&ChangeError> for tonic::Status {
             | ChangeError::WouldLoseQuorum { .. }
             | ChangeError::Down { .. }
             | ChangeError::NoVote { .. }
-            | ChangeError::Architecture { .. }
             | ChangeError::TooOld { .. }
-            | ChangeError::ComputeUnsupported { .. }
             | ChangeError::ComputeNode { .. }
             | ChangeError::NotCompute { .. }
             | ChangeError::NoVacancy { .. }

@@ -68,14 +68,6 @@ pub enum ChangeError {
         /// The name of both nodes.
         name: String,
     },
-    /// A member does not support compute nodes.
-    #[error(
-        "a compute node cannot join while {member} runs an older version: upgrade all nodes first"
-    )]
-    ComputeUnsupported {
-        /// The older member.
-        member: String,
-    },
     /// A compute node cannot be promoted.
     #[error(
         "{name} is a compute node, which never votes: start a node without --compute to add a voter"
@@ -96,29 +88,16 @@ pub enum ChangeError {
         /// The target number of voters.
         target: usize,
     },
-    /// The joining node does not know commands that the cluster has already applied.
+    /// The joining node does not know commands that the cluster uses.
     #[error(
-        "{name} is too old to join: it supports feature level {level}, and the cluster already uses level {required}. \
-         Start it with the version that the other nodes run"
+        "{name} is too old to join: its version lacks feature level {required}, which the cluster uses. Start it with \
+         the version that the other nodes run"
     )]
     TooOld {
         /// The joining node.
         name: String,
-        /// The highest level that the joining node knows.
-        level: u32,
-        /// The highest level that the cluster has applied.
+        /// The level that the cluster uses.
         required: u32,
-    },
-    /// A member does not know the architecture of the joining node.
-    #[error(
-        "an {architecture} node cannot join while {member} runs a version that supports only x86_64: upgrade all \
-         nodes first"
-    )]
-    Architecture {
-        /// The architecture of the joining node.
-        architecture: crate::architecture::Architecture,
-        /// The older member.
-        member: String,
     },
     /// The learner has not caught up with the log yet.
     #[error(

@@ -1,5 +1,6 @@
 //! Queries the identity of other nodes with the `Identify` call.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use base::ids::{ClusterId, DirectoryId};
@@ -7,10 +8,11 @@ use futures::future::join_all;
 use tonic::Code;
 
 use super::marker::Marker;
-use crate::architecture::Architecture;
+use crate::node::Failure;
 use crate::peers::{Peers, Route};
 use crate::proto::peer_client::PeerClient;
 use crate::proto::{IdentifyReply, IdentifyRequest};
+use crate::state::LEVEL_MIN;
 
 /// Timeout for one `Identify` call.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -40,10 +42,8 @@ pub(crate) struct PeerInfo {
     pub asker_is_learner: bool,
     /// Whether the peer has applied the caller's removal; `None` up to release 0.3.0.
     pub asker_is_removed: Option<bool>,
-    /// The highest command level that the node knows; `None` for releases before 0.3.0.
-    pub level: Option<u32>,
-    /// The peer's architecture.
-    pub architecture: Architecture,
+    /// The highest command level that the node knows, or 0 if its release is too old to report one.
+    pub level: u32,
 }
 
 impl PeerInfo {
@@ -62,14 +62,28 @@ impl PeerInfo {
             leads: reply.node != 0 && reply.leader == reply.node,
             asker: (reply.your_node != 0)
                 .then(|| (reply.your_node, directory(&reply.your_directory_id))),
-            level: (reply.level > 0).then_some(reply.level),
-            architecture: Architecture::of_baseline(&reply.cpu_baseline),
+            level: reply.level,
         }
     }
 
-    /// Returns whether the peer's version can be in one cluster with a node of `architecture`.
-    pub fn works_with(&self, architecture: Architecture) -> bool {
-        self.level.unwrap_or_default() >= architecture.required_level()
+    /// Whether the peer's release cannot share a cluster with this one.
+    pub fn is_too_old(&self) -> bool {
+        self.level < LEVEL_MIN
+    }
+}
+
+/// Checks that this node can share a cluster with all of `peers`.
+///
+/// # Errors
+/// Some of them are too old.
+pub(crate) fn refuse_old_peers(peers: &[PeerInfo]) -> Result<(), Failure> {
+    let old = peers.iter().filter(|peer| peer.is_too_old());
+    let names: BTreeSet<String> = old.map(|peer| peer.name.clone()).collect();
+    match names.is_empty() {
+        true => Ok(()),
+        false => Err(Failure::OldPeers {
+            names: Vec::from_iter(names),
+        }),
     }
 }
 

@@ -14,7 +14,7 @@ use super::change_error::ChangeError;
 use super::marker::MembershipState;
 use crate::command::Command;
 use crate::leader::Load;
-use crate::node::{Attempt, COMMAND_BYTES_MAX, Core, DiskLevel, WritePolicy};
+use crate::node::{Attempt, COMMAND_BYTES_MAX, Core, DiskLevel, Failure, WritePolicy};
 use crate::proto::peer_server::Peer;
 use crate::proto::{
     AdoptReply, AdoptRequest, ConnectivityReport, IdentifyReply, IdentifyRequest, JoinReply,
@@ -22,6 +22,7 @@ use crate::proto::{
     ProposeRequest, ReadIndexReply, ReadIndexRequest, ReportReply, ReportRequest, SeenLog,
     report_reply,
 };
+use crate::state::LEVEL_MIN;
 
 /// Maximum number of writes in flight from one other node.
 const OPEN_MAX: usize = 4096;
@@ -96,16 +97,11 @@ impl Peer for PeerService {
                 "a compute node joins by itself: it cannot be added or listed in --peers",
             ));
         }
-        // An older sender has not checked that its cluster can take this node.
-        let architecture = self.core.options.facts.architecture();
-        if request.get_ref().level < architecture.required_level() {
-            let member = request.into_inner().from;
-            let error = ChangeError::Architecture {
-                architecture,
-                member,
-            };
+        if request.get_ref().level < LEVEL_MIN {
+            let names = vec![request.into_inner().from];
+            let error = Failure::OldPeers { names };
             tracing::warn!("{error}");
-            return Err(Status::from(&error));
+            return Err(Status::failed_precondition(error.to_string()));
         }
         let adoption = Adoption::try_from(request.into_inner())
             .map_err(|error| Status::invalid_argument(error.to_string()))?;

@@ -23,6 +23,7 @@ use super::options::Options;
 use super::phase::{Failure, Phase};
 use super::read::ReadGate;
 use super::status::{MemberStatus, Role, Status};
+use super::version_check::VersionCheck;
 use super::writes::policy::WritePolicy;
 use super::writes::propose::{Committed, Proposer, level_for};
 use crate::leader::{Liveness, Load};
@@ -32,7 +33,7 @@ use crate::membership::founding_level::reported_level;
 use crate::peers::Peers;
 use crate::proto::command::Kind;
 use crate::raft::{LeaderContact, RaftSlot, Vacancy};
-use crate::state::StateReader;
+use crate::state::{LEVEL_MIN, StateReader};
 use crate::types::{Raft, RaftMetrics};
 
 /// A leader counts as lost after this long without contact, or without an acknowledgement from a majority.
@@ -79,6 +80,7 @@ pub(crate) struct Core {
     /// When a leader last confirmed this incarnation as alive.
     pub confirmed: watch::Sender<Option<Instant>>,
     pub phase: watch::Sender<Phase>,
+    pub version_check: watch::Sender<VersionCheck>,
     pub tasks: TaskTracker,
     pub stop: CancellationToken,
 }
@@ -192,8 +194,15 @@ impl Core {
         give_up: impl Future<Output = ()> + Send,
     ) -> Result<Committed, ProposeError> {
         let mut give_up = pin!(give_up);
+        if self.state.applied_level() < LEVEL_MIN {
+            tokio::select! {
+                biased;
+                () = &mut give_up => return Err(ProposeError::NoLeader),
+                allowed = Box::pin(self.wait_to_propose(deadline)) => allowed?,
+            }
+        }
         let mut level = self.supported_level(&kind, writer)?;
-        if level > self.state.applied_level() && !self.has_applied_own_start() {
+        if level > self.state.level_in_use() && !self.has_applied_own_start() {
             // The state may be too old to list all members, or even empty.
             tokio::select! {
                 biased;
@@ -226,7 +235,7 @@ impl Core {
     /// Also counts this node, whose record may not have the level that it reports yet.
     fn member_below_level(&self, level: u32) -> Option<u64> {
         self.state.member_below_level(level).or_else(|| {
-            let is_held_back = level > self.state.applied_level() && level > reported_level(self);
+            let is_held_back = level > self.state.level_in_use() && level > reported_level(self);
             Some(self.member.get()?.node).filter(|_| is_held_back)
         })
     }
@@ -247,6 +256,9 @@ impl Core {
         kind: Kind,
         deadline: Instant,
     ) -> Result<Committed, ProposeError> {
+        if self.state.applied_level() < LEVEL_MIN {
+            Box::pin(self.wait_to_propose(deadline)).await?;
+        }
         let never = pin!(pending());
         let level = level_for(&kind, Writer::default());
         self.proposer

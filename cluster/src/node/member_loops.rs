@@ -23,6 +23,7 @@ use super::leadership::{hand_over_loop, log_leader_changes_loop};
 use super::phase::Failure;
 use super::registration::{is_record_outdated, register_incarnation};
 use super::task_loop::{propose_all, rewind_loop, task_loop};
+use super::version_check::version_check_loop;
 use crate::leader::Retention;
 use crate::membership::{absence_loop, finish_joint_consensus_loop, founding_level};
 use crate::peers::Purpose;
@@ -49,6 +50,7 @@ pub(super) const RETRY: Duration = Duration::from_millis(300);
 pub(super) fn spawn_all(core: &Arc<Core>) {
     core.spawn("addresses", address_loop(Arc::clone(core)));
     core.spawn("fatal", fatal_loop(Arc::clone(core)));
+    core.spawn("version check", version_check_loop(Arc::clone(core)));
     core.spawn("reports", report_loop(Arc::clone(core)));
     core.spawn("liveness", liveness_loop(Arc::clone(core)));
     core.spawn("disk", disk_loop(Arc::clone(core)));
@@ -385,6 +387,8 @@ async fn fatal_loop(core: Arc<Core>) {
 
 /// On a learner that should become a voter, requests promotion until it is granted.
 async fn promotion_loop(core: Arc<Core>) {
+    // A voter that exits beside old members would count against their majority.
+    core.version_check_passed().await;
     let member = core.member.get().expect("the node is a member");
     let metrics = member.raft.server_metrics();
     let mut leadership = member.leader.clone();

@@ -17,6 +17,7 @@ mod registration;
 mod startup;
 mod status;
 mod task_loop;
+mod version_check;
 mod writes;
 
 pub use self::cluster::Cluster;

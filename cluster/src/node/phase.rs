@@ -2,6 +2,8 @@
 
 use base::ids::{ClusterId, NodeName};
 
+use crate::state::PREVIOUS_RELEASE;
+
 /// A node's lifecycle phase. Only a member serves reads and writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Phase {
@@ -80,6 +82,16 @@ pub enum Failure {
         peer: String,
         /// The peer's cluster.
         found: ClusterId,
+    },
+    /// Other nodes run a release that would stop at this node's first command.
+    #[error(
+        "this release cannot work with nodes before {PREVIOUS_RELEASE}, and such nodes are running: {}. Stop all nodes, \
+        including compute nodes, and then start them with the new binary. Until then, this node can run its old binary",
+        .names.join(", ")
+    )]
+    OldPeers {
+        /// The names of those nodes.
+        names: Vec<String>,
     },
     /// An operator removed the node.
     #[error(

@@ -1,20 +1,16 @@
 //! Records a running node in the replicated state.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use base::names::Writer;
 
 use super::member_loops::{PROPOSAL_TIMEOUT, RETRY};
 use super::{Core, Failure};
 use crate::membership::founding_level::reported_level;
-use crate::membership::joiner_level::check_architecture;
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
-use crate::proto::{NodeDown, NodeRecord, NodeUp, Reason, RegisterNode};
-
-/// Interval between checks whether the older members have been upgraded.
-const UPGRADE_POLL_PERIOD: Duration = Duration::from_secs(2);
+use crate::proto::{NodeUp, Reason, RegisterNode};
 
 /// Registers this incarnation with its address and version. Retries until that succeeds or the node is rejected.
 pub(super) async fn register_incarnation(core: Arc<Core>) {
@@ -43,7 +39,6 @@ pub(super) async fn register_incarnation(core: Arc<Core>) {
         http_address: facts.http_address.clone(),
         level: reported_level(&core),
     };
-    wait_for_architecture_support(&core, member.node).await;
     for kind in [Kind::RegisterNode(register), Kind::NodeUp(up)] {
         if matches!(kind, Kind::NodeUp(_)) {
             core.wait_for_clock().await;
@@ -96,57 +91,4 @@ pub(super) fn is_record_outdated(core: &Core, node: u64) -> bool {
         (core.adopted_engine.get()).is_some_and(|adopted| record.engine_id != *adopted)
             || (is_current && record.level < reported_level(core))
     })
-}
-
-/// Waits until every member can apply this node's `NodeUp`. Joining checks the same, but a member's data directory can
-/// also be moved to another architecture.
-async fn wait_for_architecture_support(core: &Core, node: u64) {
-    let architecture = core.options.facts.architecture();
-    let level = architecture.required_level();
-    while core.state.applied_level() < level {
-        // A node that has just joined does not know the members' levels yet.
-        if core
-            .linearizable(Instant::now() + PROPOSAL_TIMEOUT)
-            .await
-            .is_err()
-        {
-            tokio::time::sleep(RETRY).await;
-            continue;
-        }
-        let Err(error) = check_architecture(core, architecture) else {
-            return;
-        };
-        match core.state.known_node(node) {
-            Some(own) if own.incarnation > 0 && own.level < level => {
-                report_level(core, own).await;
-                tokio::time::sleep(RETRY).await;
-            }
-            _ => {
-                tracing::warn!("{error}");
-                tokio::time::sleep(UPGRADE_POLL_PERIOD).await;
-            }
-        }
-    }
-}
-
-/// Raises the level that an older version left in this node's record, with commands that every release knows.
-async fn report_level(core: &Core, own: NodeRecord) {
-    let (node, incarnation) = (own.id, own.incarnation);
-    let up = NodeUp {
-        node,
-        incarnation,
-        address: core.address.clone(),
-        version: core.options.facts.version.clone(),
-        level: core.options.level,
-        ..NodeUp::default()
-    };
-    for kind in [
-        Kind::NodeUp(up),
-        Kind::NodeDown(NodeDown { node, incarnation }),
-    ] {
-        let deadline = Instant::now() + PROPOSAL_TIMEOUT;
-        if let Err(error) = core.propose(kind, Writer::default(), deadline).await {
-            tracing::info!(%error, "failed to report this node's feature level");
-        }
-    }
 }

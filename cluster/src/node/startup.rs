@@ -28,6 +28,7 @@ use super::member_loops;
 use super::options::Options;
 use super::phase::{Failure, Phase};
 use super::read::ReadGate;
+use super::version_check::{VersionCheck, check_before_start};
 use super::writes::policy::WritePolicy;
 use super::writes::propose::Proposer;
 use crate::leader::{Liveness, Load};
@@ -138,6 +139,7 @@ impl Cluster {
             ),
             disk,
             write_policy,
+            version_check: watch::Sender::new(VersionCheck::at(state.applied_level())),
             liveness: Liveness::new(options.lease),
             incarnation,
             address,
@@ -298,6 +300,7 @@ async fn start_member(
         node,
         founder,
     } = arrived;
+    check_before_start(core).await?;
     core.peers.identity().set(cluster_id, node);
     let readers = FollowerReadSignal::default();
     let followers = Followers::default();
@@ -315,6 +318,10 @@ async fn start_member(
         .bounds()
         .map_err(|error| fatal(error.to_string()))?;
     machine.reconcile_with_log(ends);
+    let config = Arc::new(openraft::Config {
+        enable_elect: core.may_campaign(),
+        ..Arc::unwrap_or_clone(config)
+    });
     let raft = Raft::new(node, config, network, core.log.clone(), machine)
         .await
         .map_err(|error| fatal(error.to_string()))?;

@@ -252,15 +252,6 @@ impl Peers {
         Ok(PeerChannel::new(channel, &self.0.credentials).from(&self.0.identity))
     }
 
-    /// Opens a channel that carries the credentials but names no cluster, as `mcp-v8 admin` does. A node that is not a
-    /// member yet refuses admin requests that name a cluster.
-    ///
-    /// # Errors
-    /// The address is invalid.
-    pub(crate) fn connect_as_operator(&self, address: &str) -> Result<PeerChannel, AddressError> {
-        PeerChannel::connect(address, &self.0.credentials)
-    }
-
     /// Records whether a peer accepted or refused a request. Logs only changes, so that the operator sees a wrong
     /// secret or swapped nodes once instead of on every call.
     pub fn observe(&self, node: u64, outcome: Result<(), &Status>) {

@@ -8,6 +8,11 @@ use crate::proto::{self};
 /// for it. A node that receives a command above its own level stops instead of diverging.
 pub const LEVEL: u32 = 14;
 
+/// The level of the previous release, which is the oldest one that this binary can share a cluster with.
+pub const LEVEL_MIN: u32 = 13;
+/// The release that has [`LEVEL_MIN`].
+pub(crate) const PREVIOUS_RELEASE: &str = "0.7.0";
+
 /// A change to what nodes exchange or apply, which needs the support of all members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {

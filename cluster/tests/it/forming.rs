@@ -14,6 +14,7 @@ use cluster::proto::{
     JoinRequest, LeaveReply, LeaveRequest, PromoteReply, PromoteRequest, ProposeReply,
     ProposeRequest, ReadIndexReply, ReadIndexRequest, ReportReply, ReportRequest,
 };
+use cluster::state::LEVEL;
 use tokio::sync::watch;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::service::Routes;
@@ -39,6 +40,7 @@ impl Founder {
             node: 2,
             name: "n2".to_owned(),
             from: "n1".to_owned(),
+            level: LEVEL,
             ..AdoptRequest::default()
         };
         let adopted = PeerClient::new(channel.expect("the address is valid"))
@@ -66,6 +68,7 @@ impl peer_server::Peer for Founder {
             node: 1,
             member: true,
             your_node: 2,
+            level: LEVEL,
             ..IdentifyReply::default()
         }))
     }

@@ -7,7 +7,7 @@ use cluster::node::{Cluster, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{
-    ClaimSession, CommitHeap, PutEngine, Reason, RecordMigrationObstacle, SessionClaimed,
+    ClaimSession, CommitHeap, PutEngine, Reason, RestrictHeap, SessionClaimed,
 };
 use cluster::state::StateReader;
 
@@ -175,20 +175,15 @@ async fn commit(cluster: &Cluster, fence: u64, parent: u64, client: &mut Client)
 
 /// Proposes a command that the old nodes do not support. If it reaches one of them, that node exits.
 async fn use_recent_feature(cluster: &Cluster, client: &mut Client) {
-    let command = RecordMigrationObstacle {
-        session_id: SESSION_ID.to_vec(),
-        reason: "an obstacle".to_owned(),
-        ..RecordMigrationObstacle::default()
+    // No such heap exists, but a refused command raises the level too.
+    let command = RestrictHeap {
+        heap_id: vec![3; 16],
+        ..RestrictHeap::default()
     };
-    let result = write(
-        cluster,
-        Kind::RecordMigrationObstacle(command),
-        client.timeout(),
-    )
-    .await;
+    let result = write(cluster, Kind::RestrictHeap(command), client.timeout()).await;
     trace::note(format_args!("use a recent feature: {result:?}"));
     match result {
-        WriteResult::Applied(..) => trace::reach(RarePath::LevelRaisedAfterUpgrade),
+        WriteResult::Refused(Reason::NotFound, _) => trace::reach(RarePath::LevelRaisedAfterUpgrade),
         WriteResult::NotWritten(ProposeError::OlderMember { .. }) => {
             trace::reach(RarePath::WriteRefusedForOlderMember)
         }

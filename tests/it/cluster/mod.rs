@@ -20,6 +20,7 @@ mod load;
 mod lost_blobs;
 mod missing_files;
 mod old_copy;
+mod old_releases;
 mod operations;
 mod partitions;
 mod placement;

@@ -55,7 +55,7 @@ pub(in crate::node) async fn membership_check_loop(core: Arc<Core>) {
 }
 
 /// The addresses in `--peers` and `--join`, without this node's own.
-fn configured_peers(core: &Core) -> impl Iterator<Item = String> {
+pub(in crate::node) fn configured_peers(core: &Core) -> impl Iterator<Item = String> {
     let peers = core.options.peers.iter().map(|peer| peer.address.clone());
     let all = peers.chain(core.options.join.iter().cloned());
     all.filter(|address| !address.is_empty() && *address != core.address)

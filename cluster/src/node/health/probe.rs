@@ -154,7 +154,7 @@ impl Core {
 }
 
 /// One set of voters, or two during a membership change.
-pub(super) fn voter_sets(member: &MemberParts) -> Vec<BTreeSet<u64>> {
+pub(in crate::node) fn voter_sets(member: &MemberParts) -> Vec<BTreeSet<u64>> {
     let metrics = member.raft.server_metrics();
     let metrics = metrics.borrow_watched();
     let membership = metrics.membership_config.membership();

@@ -32,6 +32,7 @@ struct Succession<'a> {
 
 /// Starts an election on this node when the leader appears dead and it is this node's turn.
 pub(in crate::node) async fn succession_loop(core: Arc<Core>) {
+    core.version_check_passed().await;
     let member = core.member.get().expect("the node is a member");
     let timings = core.options.timings;
     let lease = Duration::from_millis(timings.election_max_ms);

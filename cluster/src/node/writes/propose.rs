@@ -259,7 +259,7 @@ fn is_from_removed_node(reply: &proto::Reply) -> bool {
 
 /// The feature level that a command requires. A command with an owner requires at least `Feature::Owners`.
 pub(crate) fn level_for(kind: &Kind, writer: Writer<'_>) -> u32 {
-    let level = CommandPolicy::of(kind).level;
+    let level = CommandPolicy::of(kind).level.max(crate::state::LEVEL_MIN);
     match writer.owner {
         "" => level,
         owner if base::chat_names::is_person(owner) => level.max(Feature::ChatOwners.level()),

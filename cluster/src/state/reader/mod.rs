@@ -41,7 +41,7 @@ use super::callers::CallerKeys;
 use super::engine_index::EngineIndex;
 use super::hash::StateHash;
 use super::history_events::HistoryEvents;
-use super::level::Feature;
+use super::level::{Feature, LEVEL_MIN};
 use super::machine::blocking;
 use super::progress::Operation;
 use super::row_watchers::RowWatchers;
@@ -300,10 +300,10 @@ impl StateReader {
 
     /// Returns a member that keeps the cluster from using commands of a level.
     ///
-    /// The cluster's level never drops below the highest one applied. A node that is registered but has never been up
+    /// The cluster's level never drops below [`Self::level_in_use`]. A node that is registered but has never been up
     /// has reported no level and does not count; the leader records the level of an older node before adding it.
     pub(crate) fn member_below_level(&self, level: u32) -> Option<u64> {
-        if level <= self.applied_level() {
+        if level <= self.level_in_use() {
             return None;
         }
         let nodes = self.0.nodes.borrow();
@@ -311,6 +311,11 @@ impl StateReader {
         // A node of this version reports a lower level only in place of an older one (`membership/founding_level.rs`).
         let culprit = below.min_by_key(|node| node.version.starts_with(env!("CARGO_PKG_VERSION")));
         culprit.map(|node| node.id)
+    }
+
+    /// The level that every running member must support.
+    pub(crate) fn level_in_use(&self) -> u32 {
+        self.applied_level().max(LEVEL_MIN)
     }
 
     /// The highest level of any command that was applied.

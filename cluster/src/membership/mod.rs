@@ -23,7 +23,9 @@ pub use self::change::{AddedMember, Members};
 pub use self::change_error::ChangeError;
 pub use self::copies::{BlobCensus, BlobsAtRisk};
 pub use self::directory::{Directory, DirectoryError};
-pub(crate) use self::discover::{PeerInfo, discover, identify, identify_all, identify_request, refuse_old_peers};
+pub(crate) use self::discover::{
+    PeerInfo, discover, identify, identify_all, identify_request, refuse_old_peers,
+};
 pub(crate) use self::joint_consensus::{are_voters_changing, finish_joint_consensus_loop};
 pub use self::marker::{Marker, MarkerError, MembershipState, Plan, PlannedMember};
 pub(crate) use self::service::PeerService;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use base::erased::boxed;
 use base::ids::{ClusterId, NodeName};
+use base::jobs::Jobs;
 use base::names::Writer;
 use tokio::sync::watch;
 
@@ -166,6 +167,11 @@ impl Cluster {
         &self.0.core.peers
     }
 
+    /// The background loops that run until [`Self::shutdown`]. A panic in one fails the node.
+    pub fn jobs(&self) -> &Jobs {
+        &self.0.core.jobs
+    }
+
     /// The API for membership changes.
     pub fn members(&self) -> Members {
         Members::new(Arc::clone(&self.0.core))
@@ -223,6 +229,7 @@ impl Cluster {
             tracing::debug!(%error, "leadership transfer failed during shutdown");
         }
         core.stop.cancel();
+        core.jobs.stop().await;
         core.tasks.close();
         if let Some(member) = core.member.get()
             && let Err(error) = member.raft.shutdown().await

@@ -6,8 +6,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use base::jobs::Jobs;
 use base::names::Writer;
-use futures::future::BoxFuture;
 use openraft::async_runtime::{Instant as _, WatchReceiver as _};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
@@ -81,6 +81,9 @@ pub(crate) struct Core {
     pub confirmed: watch::Sender<Option<Instant>>,
     pub phase: watch::Sender<Phase>,
     pub version_check: watch::Sender<VersionCheck>,
+    /// The background loops.
+    pub jobs: Jobs,
+    /// The tasks that end by themselves once `stop` is cancelled.
     pub tasks: TaskTracker,
     pub stop: CancellationToken,
 }
@@ -96,43 +99,12 @@ pub(crate) struct MemberParts {
 impl Core {
     /// Publishes the node's phase. A failed phase is final.
     pub fn set_phase(&self, phase: Phase) {
-        self.phase.send_if_modified(|now| {
-            let changes = *now != phase && !matches!(now, Phase::Failed(_));
-            if changes {
-                if let Phase::Waiting { answered, missing } = &phase {
-                    tracing::info!(?answered, ?missing, "waiting for other nodes");
-                }
-                *now = phase;
-            }
-            changes
-        });
+        set_phase(&self.phase, phase);
     }
 
     /// Logs a fatal failure and publishes it as the node's phase, so that the process shuts down.
     pub fn fail(&self, failure: Failure) {
-        tracing::error!(%failure, "the node cannot continue after a fatal error");
-        self.set_phase(Phase::Failed(failure));
-    }
-
-    /// Spawns a background loop that stops with the node.
-    pub fn spawn(
-        self: &Arc<Self>,
-        name: &'static str,
-        run: impl Future<Output = ()> + Send + 'static,
-    ) {
-        self.spawn_boxed(name, Box::pin(run));
-    }
-
-    /// Takes a boxed future, because tokio's task code is instantiated once per future type.
-    fn spawn_boxed(&self, name: &'static str, run: BoxFuture<'static, ()>) {
-        let stop = self.stop.clone();
-        self.tasks.spawn(async move {
-            tokio::select! {
-                () = stop.cancelled() => {}
-                () = run => {}
-            }
-            tracing::debug!(name, "background loop ended");
-        });
+        fail(&self.phase, failure);
     }
 
     /// The leader, if it was in contact recently. A leader reports itself only while a majority acknowledges it.
@@ -358,6 +330,29 @@ impl Core {
             })
             .collect();
     }
+}
+
+fn set_phase(sender: &watch::Sender<Phase>, phase: Phase) {
+    sender.send_if_modified(|now| {
+        let changes = *now != phase && !matches!(now, Phase::Failed(_));
+        if changes {
+            if let Phase::Waiting { answered, missing } = &phase {
+                tracing::info!(?answered, ?missing, "waiting for other nodes");
+            }
+            *now = phase;
+        }
+        changes
+    });
+}
+
+fn fail(phase: &watch::Sender<Phase>, failure: Failure) {
+    tracing::error!(%failure, "the node cannot continue after a fatal error");
+    set_phase(phase, Phase::Failed(failure));
+}
+
+/// Creates the node's group of jobs, in which a panic fails the node.
+pub(super) fn supervised_jobs(phase: watch::Sender<Phase>) -> Jobs {
+    Jobs::new(move |panic| fail(&phase, Failure::Panicked(panic)))
 }
 
 fn index(log_id: Option<crate::types::LogId>) -> u64 {

@@ -10,6 +10,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::core::{Core, MemberParts};
 use super::disk::forecast::forecast_loop;
+use super::disk::indexes::index_loop;
 use super::disk::monitor::disk_loop;
 use super::disk::scrub::scrub_loop;
 use super::disk::snapshots::snapshot_loop;
@@ -48,36 +49,34 @@ pub(super) const RETRY: Duration = Duration::from_millis(300);
 
 /// Spawns all background loops. They stop with the node.
 pub(super) fn spawn_all(core: &Arc<Core>) {
-    core.spawn("addresses", address_loop(Arc::clone(core)));
-    core.spawn("fatal", fatal_loop(Arc::clone(core)));
-    core.spawn("version check", version_check_loop(Arc::clone(core)));
-    core.spawn("reports", report_loop(Arc::clone(core)));
-    core.spawn("liveness", liveness_loop(Arc::clone(core)));
-    core.spawn("disk", disk_loop(Arc::clone(core)));
-    core.spawn("disk forecast", forecast_loop(Arc::clone(core)));
-    core.spawn("news", log_leader_changes_loop(Arc::clone(core)));
-    core.spawn("hand over", hand_over_loop(Arc::clone(core)));
-    core.spawn("tasks", task_loop(Arc::clone(core)));
-    core.spawn("schedules", rewind_loop(Arc::clone(core)));
-    core.spawn("garbage", garbage_loop(Arc::clone(core)));
-    core.spawn(
-        "indexes",
-        super::disk::indexes::index_loop(Arc::clone(core)),
-    );
-    core.spawn("expiry", expiry_loop(Arc::clone(core)));
-    if let Some(idle) = core.options.session_idle {
-        core.spawn("idle", idle_loop(Arc::clone(core), idle));
+    let (jobs, core) = (&core.jobs, || Arc::clone(core));
+    jobs.spawn("peer addresses", address_loop(core()));
+    jobs.spawn("Raft monitor", fatal_loop(core()));
+    jobs.spawn("version check", version_check_loop(core()));
+    jobs.spawn("liveness reports", report_loop(core()));
+    jobs.spawn("failure detection", liveness_loop(core()));
+    jobs.spawn("disk monitor", disk_loop(core()));
+    jobs.spawn("disk forecast", forecast_loop(core()));
+    jobs.spawn("leader changes", log_leader_changes_loop(core()));
+    jobs.spawn("leadership transfer", hand_over_loop(core()));
+    jobs.spawn("task scheduler", task_loop(core()));
+    jobs.spawn("schedule rewinds", rewind_loop(core()));
+    jobs.spawn("garbage collection", garbage_loop(core()));
+    jobs.spawn("indexes", index_loop(core()));
+    jobs.spawn("session expiry", expiry_loop(core()));
+    if let Some(idle) = core().options.session_idle {
+        jobs.spawn("idle sessions", idle_loop(core(), idle));
     }
-    core.spawn("lookout", membership_check_loop(Arc::clone(core)));
-    core.spawn("locator", locator_loop(Arc::clone(core)));
-    core.spawn("absence", absence_loop(Arc::clone(core)));
-    core.spawn("probes", probe_loop(Arc::clone(core)));
-    core.spawn("succession", succession_loop(Arc::clone(core)));
-    core.spawn("ticks", tick_switch_loop(Arc::clone(core)));
-    core.spawn("promotion", promotion_loop(Arc::clone(core)));
-    core.spawn("second step", finish_joint_consensus_loop(Arc::clone(core)));
-    core.spawn("scrub", scrub_loop(Arc::clone(core)));
-    core.spawn("snapshots", snapshot_loop(Arc::clone(core)));
+    jobs.spawn("membership check", membership_check_loop(core()));
+    jobs.spawn("peer locator", locator_loop(core()));
+    jobs.spawn("absent members", absence_loop(core()));
+    jobs.spawn("probes", probe_loop(core()));
+    jobs.spawn("succession", succession_loop(core()));
+    jobs.spawn("Raft ticks", tick_switch_loop(core()));
+    jobs.spawn("promotion", promotion_loop(core()));
+    jobs.spawn("joint consensus", finish_joint_consensus_loop(core()));
+    jobs.spawn("state scrub", scrub_loop(core()));
+    jobs.spawn("snapshots", snapshot_loop(core()));
 }
 
 /// Reports liveness to the leader. Registers again if the node is marked down, and fails if it was removed.

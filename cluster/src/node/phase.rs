@@ -1,6 +1,7 @@
 //! A node's lifecycle phases and fatal failures.
 
 use base::ids::{ClusterId, NodeName};
+use base::jobs::JobPanic;
 
 use crate::state::PREVIOUS_RELEASE;
 
@@ -151,6 +152,9 @@ pub enum Failure {
         /// The server's error.
         reason: String,
     },
+    /// A background loop has panicked.
+    #[error("{0}. This is a bug: start the node again, and report the error with the log")]
+    Panicked(JobPanic),
     /// `node.json` can't be written.
     #[error("{reason}")]
     Directory {

@@ -15,7 +15,7 @@ use tokio_util::task::TaskTracker;
 use tonic::service::Routes;
 
 use super::cluster::{Cluster, ClusterInner};
-use super::core::{Core, MemberParts};
+use super::core::{Core, MemberParts, supervised_jobs};
 use super::disk::{Disk, full_without_reserve_below, release_reserve_if_full};
 use super::error::StartError;
 use super::health::clocks::ClockMonitor;
@@ -130,6 +130,7 @@ impl Cluster {
             segment_bytes,
         );
         let write_policy = WritePolicy::new(disk.clone(), options.outside.clone(), state.clone());
+        let phase = watch::Sender::new(Phase::Starting);
         let core = Arc::new(Core {
             proposer: Proposer::new(
                 peers.clone(),
@@ -162,12 +163,14 @@ impl Cluster {
             adopted_engine: OnceLock::new(),
             sessions_in_use: OnceLock::new(),
             confirmed: watch::Sender::new(None),
-            phase: watch::Sender::new(Phase::Starting),
+            jobs: supervised_jobs(phase.clone()),
+            phase,
             tasks,
             stop,
             options,
         });
-        core.spawn("old copy", old_copy_loop(Arc::clone(&core)));
+        core.jobs
+            .spawn("old copy check", old_copy_loop(Arc::clone(&core)));
         spawn_bootstrap(&core, raft_config, machine);
         Ok(Self(Arc::new(ClusterInner {
             core,
@@ -267,7 +270,10 @@ fn address(options: &Options, name: &NodeName, local: Option<SocketAddr>) -> Str
 /// Spawns `run_bootstrap`. This is separate from `start` because everything that an async function calls is compiled in the
 /// crate that awaits it, which here would include all of Raft.
 fn spawn_bootstrap(core: &Arc<Core>, config: Arc<openraft::Config>, machine: StateMachine) {
-    core.spawn("arrival", run_bootstrap(Arc::clone(core), config, machine));
+    core.jobs.spawn(
+        "bootstrap",
+        run_bootstrap(Arc::clone(core), config, machine),
+    );
 }
 
 /// Forms or joins a cluster, then starts Raft and the member's background loops.

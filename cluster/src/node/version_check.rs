@@ -125,7 +125,12 @@ async fn supported_members(core: &Core) -> Result<BTreeSet<u64>, Failure> {
     let (marker, records) = (core.home.marker(), core.state.known_nodes());
     let mut addresses: BTreeSet<String> = configured_peers(core).collect();
     addresses.extend(records.iter().map(|record| record.address.clone()));
-    addresses.extend(core.status().members.into_iter().map(|member| member.address));
+    addresses.extend(
+        core.status()
+            .members
+            .into_iter()
+            .map(|member| member.address),
+    );
     addresses.retain(|address| !address.is_empty() && *address != core.address);
     let addresses = Vec::from_iter(addresses);
     let request = identify_request(&marker);

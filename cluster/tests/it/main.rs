@@ -3,6 +3,7 @@
 mod expiry;
 mod forming;
 mod node;
+mod panics;
 mod power_loss;
 mod rng;
 mod state;

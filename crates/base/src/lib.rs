@@ -8,7 +8,8 @@
 //! * `cluster_settings`: what the configuration validates for the cluster.
 //! * `credentials`: what nodes present to each other; `tls`: certificates that are reloaded when they change.
 //! * `files`: durable changes of the file system; `unix_socket`: sockets in directories with long paths.
-//! * `erased`: spawning and boxing futures so that they are compiled once.
+//! * `erased`: spawning and boxing futures so that they are compiled once; `jobs`: the loops that live as long as
+//!   the node.
 
 pub mod chat_names;
 pub mod clock;
@@ -17,6 +18,7 @@ pub mod credentials;
 pub mod erased;
 pub mod files;
 pub mod ids;
+pub mod jobs;
 pub mod names;
 pub mod tls;
 pub mod unix_socket;

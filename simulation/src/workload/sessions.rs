@@ -6,9 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster::node::{Cluster, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
-use cluster::proto::{
-    ClaimSession, CommitHeap, PutEngine, Reason, RestrictHeap, SessionClaimed,
-};
+use cluster::proto::{ClaimSession, CommitHeap, PutEngine, Reason, RestrictHeap, SessionClaimed};
 use cluster::state::StateReader;
 
 use super::{Client, WriteResult, unique_number, write};
@@ -183,7 +181,9 @@ async fn use_recent_feature(cluster: &Cluster, client: &mut Client) {
     let result = write(cluster, Kind::RestrictHeap(command), client.timeout()).await;
     trace::note(format_args!("use a recent feature: {result:?}"));
     match result {
-        WriteResult::Refused(Reason::NotFound, _) => trace::reach(RarePath::LevelRaisedAfterUpgrade),
+        WriteResult::Refused(Reason::NotFound, _) => {
+            trace::reach(RarePath::LevelRaisedAfterUpgrade)
+        }
         WriteResult::NotWritten(ProposeError::OlderMember { .. }) => {
             trace::reach(RarePath::WriteRefusedForOlderMember)
         }

@@ -10,7 +10,8 @@ use crate::access::released;
 use crate::sessions::exec_with_retries;
 use crate::support::wait_until;
 
-const REMEDY: &str = "Stop all nodes, including compute nodes, and then start them with the new binary";
+const REMEDY: &str =
+    "Stop all nodes, including compute nodes, and then start them with the new binary";
 
 async fn increment(fleet: &Fleet, index: usize) -> Value {
     let body = json!({"code": "globalThis.n = (globalThis.n ?? 0) + 1", "session": "counter"});

@@ -61,7 +61,10 @@ impl Monitor {
         let abstention = core.connectivity.threshold * ABSTENTION_THRESHOLDS;
         let abstains = (self.resigned).is_some_and(|(_, at)| at.elapsed() < abstention);
         let may_stand = successors.is_none() && !abstains;
-        member.raft.runtime_config().elect(may_stand && core.may_campaign());
+        member
+            .raft
+            .runtime_config()
+            .elect(may_stand && core.may_campaign());
         self.update_isolation(core);
         self.update_mute(core, member, &unusable);
         if let Some(successors) = successors.filter(|_| self.blocked_rounds >= ROUNDS_MIN) {

@@ -172,7 +172,7 @@ impl Shared {
         }
         self.applied.send_replace(self.store.applied());
         let tasks = touched.tasks.iter().map(|(key, _)| key);
-        for key in tasks.chain(&touched.agents) {
+        for key in tasks.chain(&touched.watched) {
             self.watchers.notify(key);
         }
         self.history

@@ -3,7 +3,7 @@
 //! `apply` holds the rules, which are pure and identical on all nodes. `store` holds the rows: a sled database at one
 //! log position, plus later changes in memory. openraft drives `machine`, and all other code reads through `reader`.
 //! `callers` indexes the API keys, `snapshot` defines the transfer format of a whole state, and `task_queue` tracks which
-//! tasks run next. `row_watchers` wakes the readers that wait for one task or agent. `command_policy` classifies
+//! tasks run next. `row_watchers` wakes the readers that wait for one row. `command_policy` classifies
 //! every command, and `erasure` defines what an erasure covers. `index` defines the local indexes, and `progress` lists
 //! the long operations.
 

@@ -58,9 +58,9 @@ impl Change {
         Table::of(&self.key) == Some(Table::Templates)
     }
 
-    /// Returns whether the row is an agent record.
-    pub fn is_of_agent(&self) -> bool {
-        Table::of(&self.key) == Some(Table::Agents)
+    /// Returns whether the row is an agent or a session record.
+    pub fn is_watched(&self) -> bool {
+        matches!(Table::of(&self.key), Some(Table::Agents | Table::Sessions))
     }
 
     /// Returns whether the row is a task record.

@@ -78,7 +78,7 @@ pub(super) struct Shared {
     pub templates: watch::Sender<Arc<TemplateIndex>>,
     /// Notified whenever a change to a task may affect which tasks run where.
     pub scheduling: watch::Sender<()>,
-    /// The watchers of individual tasks and agents.
+    /// The watchers of individual tasks, agents and sessions.
     pub watchers: RowWatchers,
     /// The subscribers to new commits and deleted sessions.
     pub history: HistoryEvents,

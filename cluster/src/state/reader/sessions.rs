@@ -6,6 +6,7 @@ use std::sync::Arc;
 use base::erased::boxed;
 use base::names::{NAME_BYTES_MAX, Name};
 use bytes::Bytes;
+use tokio::sync::watch;
 
 use super::history::decode_commit;
 use super::{Page, StateReader};
@@ -40,6 +41,11 @@ impl StateReader {
     #[boxed]
     pub async fn session(&self, id: &[u8]) -> Result<Option<SessionRecord>, StoreError> {
         self.record(table::session(id)).await
+    }
+
+    /// Subscribes to the changes of one session, including its deletion. Notifications may be spurious.
+    pub fn watch_session(&self, id: &[u8]) -> watch::Receiver<()> {
+        self.0.watchers.subscribe(&table::session(id))
     }
 
     /// Looks up a session by name.

@@ -132,8 +132,8 @@ pub struct ChangeSummary {
     pub deleted_sessions: Vec<Bytes>,
     /// The keys of the changed blob rows.
     pub blobs: Vec<Bytes>,
-    /// The keys of the changed agent rows.
-    pub agents: Vec<Bytes>,
+    /// The keys of the changed agent and session rows.
+    pub watched: Vec<Bytes>,
     /// The changed task rows with their new values.
     pub tasks: Vec<(Bytes, Option<Bytes>)>,
 }
@@ -261,10 +261,10 @@ impl Store {
                 _ => {}
             }
         }
-        let agents = changes.iter().filter(|change| change.is_of_agent());
+        let watched = changes.iter().filter(|change| change.is_watched());
         touched
-            .agents
-            .extend(agents.map(|change| change.key.clone()));
+            .watched
+            .extend(watched.map(|change| change.key.clone()));
         let tasks = changes.iter().filter(|change| change.is_of_task());
         touched
             .tasks

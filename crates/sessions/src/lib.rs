@@ -31,10 +31,11 @@
 //! * `trim`: enforces the history limit.
 //! * `tags`: small values that all nodes share, and that can name a heap; `names`: listing both by name.
 //!
-//! Two modules are shared with `runs`:
+//! These modules are shared with `runs`:
 //!
 //! * `allowlists`: the hosts and tools that a session or a run may use; `heap_allowlists`: how heaps carry them.
 //! * `phases`: the timing of a run.
+//! * `tenure`: when the connections, processes and ports that outlive a run must end.
 
 pub mod allowlists;
 mod chat_guard;
@@ -64,6 +65,7 @@ pub mod tags;
 mod template_heaps;
 mod template_layer;
 mod template_pool;
+mod tenure;
 mod transfer;
 mod trim;
 mod types;
@@ -123,6 +125,7 @@ pub use self::template_heaps::{DEFAULT_TEMPLATE, TemplateHeap};
 pub use self::template_heaps::{TemplateRequest, limits_in_template};
 pub use self::template_layer::TemplateLayer;
 use self::template_pool::TemplatePool;
+pub use self::tenure::{Tenure, TenureEnd};
 pub use self::transfer::engine_in;
 pub use self::transfer::reader::{ImportPart, ImportReader};
 pub use self::trim::Ancestors;

@@ -8,7 +8,7 @@ use axum::http::{HeaderName, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
 use common::audit::AuditNote;
-use common::caller::{Caller, Owner};
+use common::caller::Caller;
 use hyper::upgrade::OnUpgrade;
 use runs::ports::Connection;
 use serde::Deserialize;
@@ -94,7 +94,7 @@ pub async fn connect(
     let (upgrade, accept_key) = parse_handshake(&mut request)?;
     let connection = state.ports.connect(&caller, &name, port).await?;
     let ports = state.ports.clone();
-    ports.spawn(serve(state, credential, caller.owner, upgrade, connection));
+    ports.spawn(serve(state, credential, upgrade, connection));
     let headers = [
         (header::CONNECTION, "upgrade"),
         (header::UPGRADE, "websocket"),
@@ -107,12 +107,11 @@ pub async fn connect(
 async fn serve(
     state: Services,
     credential: AuthenticatedCaller,
-    owner: Owner,
     upgrade: OnUpgrade,
     connection: Connection,
 ) {
     let Connection {
-        session,
+        tenure,
         pipe,
         permit,
     } = connection;
@@ -122,12 +121,12 @@ async fn serve(
     let interruption = async {
         tokio::select! {
             () = state.access.credential_ended(&credential, OnExpiry::Close) => Interruption::CredentialEnded,
-            () = state.ports.transferred(session, &owner) => Interruption::Transferred,
+            _ = tenure.ended() => Interruption::Transferred,
             () = state.ports.stopping() => Interruption::Stopping,
         }
     };
     let socket = PortSocket::new(upgraded, Role::Server).await;
-    let is_transferred = state.ports.is_transferred(session, &owner);
+    let is_transferred = async { tenure.check().await.is_some() };
     Box::pin(socket.serve(pipe, interruption, is_transferred)).await;
     drop(permit);
 }

@@ -11,16 +11,15 @@ use std::io;
 use std::time::Duration;
 
 use base::erased::{TrackerExt as _, boxed};
-use base::names::Name;
 use cluster::node::Cluster;
 use cluster::peers::{PeerChannel, Purpose};
 use cluster::proto::forward_client::ForwardClient;
 use cluster::proto::port_message::Kind;
-use cluster::proto::{ListProcessesRequest, OpenPort, PortDone, PortMessage};
-use common::caller::{Caller, Owner, Role};
+use cluster::proto::{ListProcessesRequest, OpenPort, PortDone, PortMessage, SessionRecord};
+use common::caller::{Caller, Role};
 use common::fair_semaphore::{FairPermit, FairSemaphore};
 use futures::{SinkExt as _, TryStreamExt as _};
-use sessions::SessionId;
+use sessions::{SessionId, Tenure, TenureEnd};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -33,8 +32,6 @@ use crate::run::{CommandsError, KeptProcess, PortError};
 
 /// Maximum number of forwarded connections on a node, before the reserve for other owners.
 pub const CONNECTIONS_MAX: usize = 512;
-/// How often an open connection checks that its session still has the same owner.
-const OWNER_CHECK_PERIOD: Duration = Duration::from_secs(1);
 /// How long a stopping node waits for its connections to tell their clients.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -50,8 +47,8 @@ pub struct Ports {
 
 /// An open connection to a session's port.
 pub struct Connection {
-    /// The session that has the server.
-    pub session: SessionId,
+    /// Ends when the session is transferred to another owner.
+    pub tenure: Tenure,
     /// The server's side.
     pub pipe: Pipe<'static>,
     /// Counts the connection towards its owner's share. Hold it until the client's side is closed too.
@@ -84,7 +81,8 @@ impl Ports {
     /// The session does not exist, or its node does not answer.
     #[boxed]
     pub async fn processes(&self, caller: &Caller, name: &str) -> Result<Vec<KeptProcess>, Error> {
-        let (session, location) = self.locate(caller, name).await?;
+        let record = self.executions.sessions()?.record(caller, name).await?;
+        let (session, location) = self.locate(&record)?;
         let node = match location {
             Location::Here => return Ok(self.local_processes(&session).await),
             Location::There(node) => node,
@@ -128,14 +126,16 @@ impl Ports {
     ) -> Result<Connection, Error> {
         caller.require(Role::User)?;
         let permit = self.admit(caller)?;
-        let (session, location) = self.locate(caller, name).await?;
+        let record = self.executions.sessions()?.record(caller, name).await?;
+        let (session, location) = self.locate(&record)?;
+        let tenure = Tenure::of_session(&self.cluster, session, &record, &[TenureEnd::Transferred]);
         let pipe = match location {
             Location::Here => self.connect_here(caller, &session, port).await?,
             Location::There(node) => self.connect_there(caller, &session, port, node).await?,
             Location::Nowhere => return Err(PortError::NoProcesses.into()),
         };
         Ok(Connection {
-            session,
+            tenure,
             pipe,
             permit,
         })
@@ -186,24 +186,6 @@ impl Ports {
         self.stopping.cancelled().await;
     }
 
-    /// Completes when the session has been transferred from `owner` to another.
-    #[boxed]
-    pub async fn transferred(&self, session: SessionId, owner: &Owner) {
-        loop {
-            tokio::time::sleep(OWNER_CHECK_PERIOD).await;
-            if self.is_transferred(session, owner).await {
-                return;
-            }
-        }
-    }
-
-    /// Whether the session now belongs to another than `owner`.
-    #[boxed]
-    pub async fn is_transferred(&self, session: SessionId, owner: &Owner) -> bool {
-        let record = self.cluster.state().session(&session.0).await;
-        matches!(record, Ok(Some(record)) if Name::from_stored(&record.name).owner() != owner.record())
-    }
-
     /// Ends all connections, and refuses new ones.
     pub async fn close(&self) {
         self.stopping.cancel();
@@ -228,9 +210,8 @@ impl Ports {
     }
 
     /// Finds the session's node without claiming the session, because a claim would end its processes.
-    async fn locate(&self, caller: &Caller, name: &str) -> Result<(SessionId, Location), Error> {
-        let record = self.executions.sessions()?.record(caller, name).await?;
-        let session = SessionId::of(&record).map_err(sessions::Error::from)?;
+    fn locate(&self, record: &SessionRecord) -> Result<(SessionId, Location), Error> {
+        let session = SessionId::of(record).map_err(sessions::Error::from)?;
         let owner = self.cluster.state().known_node(record.owner_node);
         let location = if self.cluster.node() == Some(record.owner_node) {
             Location::Here

@@ -5,17 +5,29 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use base::erased;
-use base::names::Name;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::{TaskState, WakeTask};
 use cluster::state::Feature;
-use futures::future::join_all;
-use sessions::SessionId;
+use sessions::{SessionId, Tenure, TenureEnd};
 use stored_data::proposal::Proposal;
 use tcp::KeptConnections;
+use tokio_util::task::AbortOnDropHandle;
 
-const CHECK_PERIOD: Duration = Duration::from_millis(200);
+/// What closes kept connections, so that their transactions release their locks.
+const ENDS: &[TenureEnd] = &[
+    TenureEnd::Deleted,
+    TenureEnd::Finished,
+    TenureEnd::Reset,
+    TenureEnd::Migrated,
+    TenureEnd::Moved,
+    TenureEnd::Transferred,
+    TenureEnd::Draining,
+    TenureEnd::LeaseLost,
+    TenureEnd::Unreadable,
+];
+/// How often the connections of a waiting task are checked for input.
+const INPUT_CHECK_PERIOD: Duration = Duration::from_millis(200);
 /// A wake-up that is not committed in this time is proposed again after the next check.
 const WAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -37,14 +49,6 @@ pub(super) enum Rival {
     Keep,
 }
 
-/// What must stay the same for a holder to keep its connections. A session's fence does not qualify, because the end of
-/// a durable program changes that too.
-#[derive(Clone, PartialEq, Eq)]
-struct Tenure {
-    owner: String,
-    reset_ms: u64,
-}
-
 /// The kept connections of a node.
 pub(in crate::run) struct ConnectionKeeper {
     /// `None` when running standalone, where nothing is kept.
@@ -57,14 +61,14 @@ pub(in crate::run) struct ConnectionKeeper {
 struct Registry {
     entries: HashMap<Holder, Entry>,
     last_number: u64,
-    is_watched: bool,
 }
 
 struct Entry {
     number: u64,
     connections: KeptConnections,
-    tenure: Tenure,
+    tenure: Arc<Tenure>,
     since: Instant,
+    _watcher: AbortOnDropHandle<()>,
 }
 
 /// Connections that are kept on condition of a commit. Dropping this unconfirmed closes them.
@@ -135,7 +139,7 @@ impl ConnectionKeeper {
         connections: KeptConnections,
         rival: Rival,
     ) -> Deposit {
-        let Some(tenure) = self.tenure(&holder).await else {
+        let Some(tenure) = self.tenure(&holder).await.map(Arc::new) else {
             return Deposit::default();
         };
         let mut registry = self.registry();
@@ -144,24 +148,29 @@ impl ConnectionKeeper {
         }
         registry.last_number += 1;
         let number = registry.last_number;
+        let keeper = Arc::downgrade(self);
+        let watcher = watch(
+            keeper,
+            holder.clone(),
+            number,
+            Arc::clone(&tenure),
+            self.idle,
+        );
         let entry = Entry {
             number,
             connections,
             tenure,
             since: Instant::now(),
+            _watcher: AbortOnDropHandle::new(erased::spawn(watcher)),
         };
         registry.entries.insert(holder.clone(), entry);
-        if !std::mem::replace(&mut registry.is_watched, true) {
-            erased::spawn(watch(Arc::downgrade(self)));
-        }
         Deposit(Some((Arc::clone(self), holder, number)))
     }
 
-    /// Takes the holder's connections, unless it has changed since the last check.
+    /// Takes the holder's connections, unless their tenure has ended.
     pub(super) async fn withdraw(&self, holder: &Holder) -> Option<KeptConnections> {
         let entry = self.registry().entries.remove(holder)?;
-        let is_valid =
-            entry.since.elapsed() < self.idle && self.tenure(holder).await == Some(entry.tenure);
+        let is_valid = entry.since.elapsed() < self.idle && entry.tenure.check().await.is_none();
         is_valid.then_some(entry.connections)
     }
 
@@ -176,55 +185,32 @@ impl ConnectionKeeper {
         }
     }
 
-    /// `None` if the holder has ended, or is on another node.
+    /// `None` if the holder does not exist, or cannot be read.
     async fn tenure(&self, holder: &Holder) -> Option<Tenure> {
         let cluster = self.cluster.as_ref()?;
-        let node = cluster.node()?;
-        match holder {
+        Some(match holder {
             Holder::Session(id) => {
                 let session = cluster.state().session(&id.0).await.ok()??;
-                [0, node].contains(&session.owner_node).then(|| Tenure {
-                    owner: Name::from_stored(&session.name).owner().to_owned(),
-                    reset_ms: session.reset_ms,
-                })
+                Tenure::of_session(cluster, *id, &session, ENDS)
             }
             Holder::Task { id, .. } => {
                 let task = cluster.state().task(id).await.ok()??;
-                let may_resume_here = match task.state() {
-                    TaskState::Waiting | TaskState::Queued => true,
-                    TaskState::Running => task.owner_node == node,
-                    _ => false,
-                };
-                may_resume_here.then_some(Tenure {
-                    owner: task.owner,
-                    reset_ms: 0,
-                })
+                Tenure::of_task(cluster, &task, ENDS)
             }
-        }
+        })
     }
 
-    /// The tasks whose connections have something for them.
-    fn due_wakes(&self) -> Vec<WakeTask> {
-        let registry = self.registry();
-        let entries = registry.entries.iter();
-        entries
-            .filter_map(|(holder, entry)| match holder {
-                Holder::Task { id, fence } if entry.connections.wakes_task() => Some(WakeTask {
-                    id: id.clone(),
-                    fence: *fence,
-                }),
-                _ => None,
-            })
-            .collect()
-    }
-
-    /// Whether the node is drained, or other nodes may have taken over its sessions. A single node only finds its lease
-    /// late when it is overloaded.
-    fn is_leaving(cluster: &Cluster) -> bool {
+    /// The cluster, if it should wake the task because its connections have something for it.
+    fn cluster_to_wake(&self, holder: &Holder) -> Option<Cluster> {
+        let cluster = self.cluster.as_ref()?;
+        let has_input = self
+            .registry()
+            .entries
+            .get(holder)?
+            .connections
+            .wakes_task();
         let state = cluster.state();
-        let record = cluster.node().and_then(|node| state.known_node(node));
-        record.is_some_and(|record| record.draining)
-            || (!cluster.holds_lease() && state.known_nodes().len() > 1)
+        (has_input && state.all_members_support(Feature::ConnectionWakes)).then(|| cluster.clone())
     }
 }
 
@@ -242,46 +228,37 @@ async fn wake(cluster: &Cluster, command: WakeTask) {
     }
 }
 
-/// Closes connections that can no longer be used, so that their transactions release their locks, and wakes the tasks
-/// whose connections have input. Ends when no connection is left, or with the keeper.
-async fn watch(keeper: Weak<ConnectionKeeper>) {
-    let mut checked_at = None;
+/// Wakes a task whenever its connections have input. Never returns.
+async fn wake_on_input(keeper: &Weak<ConnectionKeeper>, holder: &Holder) {
+    let Holder::Task { id, fence } = holder else {
+        return std::future::pending().await;
+    };
     loop {
-        tokio::time::sleep(CHECK_PERIOD).await;
-        let Some(keeper) = keeper.upgrade() else {
-            return;
-        };
-        let Some(cluster) = &keeper.cluster else {
-            return;
-        };
-        let applied = cluster.state().applied();
-        let is_leaving = ConnectionKeeper::is_leaving(cluster);
-        let to_check: Vec<_> = {
-            let mut registry = keeper.registry();
-            registry
-                .entries
-                .retain(|_, entry| !is_leaving && entry.since.elapsed() < keeper.idle);
-            if registry.entries.is_empty() {
-                registry.is_watched = false;
-                return;
-            }
-            let entries = registry.entries.iter().filter(|_| applied != checked_at);
-            entries
-                .map(|(holder, entry)| (holder.clone(), entry.number, entry.tenure.clone()))
-                .collect()
-        };
-        for (holder, number, tenure) in to_check {
-            if keeper.tenure(&holder).await != Some(tenure) {
-                keeper.close(&holder, number);
-            }
+        tokio::time::sleep(INPUT_CHECK_PERIOD).await;
+        let due = keeper
+            .upgrade()
+            .and_then(|keeper| keeper.cluster_to_wake(holder));
+        if let Some(cluster) = due {
+            let (id, fence) = (id.clone(), *fence);
+            wake(&cluster, WakeTask { id, fence }).await;
         }
-        checked_at = applied;
-        if cluster
-            .state()
-            .all_members_support(Feature::ConnectionWakes)
-        {
-            let wakes = keeper.due_wakes().into_iter();
-            join_all(wakes.map(|command| wake(cluster, command))).await;
-        }
+    }
+}
+
+/// Closes the connections of one deposit once they can no longer be used. Their entry owns this task.
+async fn watch(
+    keeper: Weak<ConnectionKeeper>,
+    holder: Holder,
+    number: u64,
+    tenure: Arc<Tenure>,
+    idle: Duration,
+) {
+    tokio::select! {
+        _ = tenure.ended() => {}
+        () = tokio::time::sleep(idle) => {}
+        () = wake_on_input(&keeper, &holder) => {}
+    }
+    if let Some(keeper) = keeper.upgrade() {
+        keeper.close(&holder, number);
     }
 }

@@ -212,7 +212,9 @@ impl LiveCommands {
         mut spec: CommandSpec,
         workspace: &Workspace,
     ) -> Result<RunningCommand, SpawnError> {
-        let tenure = self.node.tenure(&session).await;
+        let tenure = self.node.tenure(session).await.ok_or(SpawnError::Invalid {
+            reason: "only a session can keep processes",
+        })?;
         let mut files = LiveCheckout::new(checkout);
         files.begin_command();
         let meter = Arc::new(self.node.quotas.meter(&self.owner));
@@ -227,7 +229,7 @@ impl LiveCommands {
         let kept = Arc::new(Kept {
             session,
             key,
-            tenure: tenure.unwrap_or_default(),
+            tenure,
             heap: Mutex::default(),
             starter: self.identity.clone(),
             access: SandboxAccess::of(&self.owner, &spec),

@@ -1,20 +1,31 @@
 //! Ends a kept sandbox when its session, its node or a limit requires that.
 
 use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use base::names::Name;
-use cluster::proto::{AgentRecord, SessionRecord};
+use cluster::proto::AgentRecord;
 use commands::checkout::CheckoutKey;
 use commands::{Exit, LimitExceeded};
 use common::caller::Owner;
-use sessions::{HeapId, SessionId};
+use futures::FutureExt as _;
+use sessions::{SessionId, Tenure, TenureEnd};
 use stored_data::quotas::QuotaError;
 
 use super::{Fate, Kept, distinct_names, locked};
 use crate::run::commands::Commands;
 
+/// What ends a sandbox at once. The causes that discard its files come first.
+const ENDS: &[TenureEnd] = &[
+    TenureEnd::Deleted,
+    TenureEnd::Reset,
+    TenureEnd::Migrated,
+    TenureEnd::Reclaimed,
+    TenureEnd::Transferred,
+    TenureEnd::LeaseLost,
+];
+/// How often a sandbox is charged for its CPU time, and checked for the causes that can wait for a command.
 pub(super) const CHECK_PERIOD: Duration = Duration::from_millis(200);
 /// How long paused processes stay paused after they have been killed.
 const DEATH_WAIT: Duration = Duration::from_secs(1);
@@ -92,29 +103,6 @@ impl EndCause {
     }
 }
 
-/// What must stay the same for a session to keep its processes. Its fence does not qualify, because the end of a
-/// durable program changes that too.
-#[derive(Default)]
-pub(super) struct Tenure {
-    owner: String,
-    node: u64,
-    incarnation: u64,
-    reset_ms: u64,
-    engine_id: Vec<u8>,
-}
-
-impl Tenure {
-    fn of(record: &SessionRecord) -> Self {
-        Self {
-            owner: Name::from_stored(&record.name).owner().to_owned(),
-            node: record.owner_node,
-            incarnation: record.owner_incarnation,
-            reset_ms: record.reset_ms,
-            engine_id: record.engine_id.clone(),
-        }
-    }
-}
-
 impl Kept {
     /// Kills the processes. The first cause counts.
     pub(in crate::run::commands) fn end(&self, cause: EndCause) {
@@ -159,13 +147,16 @@ impl Kept {
     /// Charges and checks the sandbox until it ends. Then commits its files, and deletes its checkout.
     pub(super) async fn watch(self: Arc<Self>, node: Weak<Commands>) {
         let mut finished_checks = 0;
+        let mut tenure_ended = pin!(self.tenure.ended().fuse());
         let cause = loop {
-            if let Ok(cause) = tokio::time::timeout(CHECK_PERIOD, self.ended()).await {
-                break cause;
-            }
-            let cause = match node.upgrade() {
-                Some(node) => self.check(&node).await,
-                None => Some(EndCause::NodeLeft),
+            let cause = tokio::select! {
+                biased;
+                cause = self.ended() => break cause,
+                end = &mut tenure_ended => Some(self.cause_of(end)),
+                () = tokio::time::sleep(CHECK_PERIOD) => match node.upgrade() {
+                    Some(node) => self.check(&node).await,
+                    None => Some(EndCause::NodeLeft),
+                },
             };
             match cause {
                 Some(EndCause::AgentFinished) if finished_checks < FINISHED_CHECKS_MIN => {
@@ -186,33 +177,28 @@ impl Kept {
         }
     }
 
-    pub(super) async fn check_tenure(&self, node: &Commands) -> Option<EndCause> {
-        let record = node
-            .cluster
-            .as_ref()?
-            .state()
-            .session(&self.session.0)
-            .await;
-        let Some(record) = record.ok()? else {
-            return Some(EndCause::Deleted);
-        };
-        let (tenure, own) = (Tenure::of(&record), &self.tenure);
-        if tenure.reset_ms != own.reset_ms {
-            if tenure.engine_id != own.engine_id {
-                return Some(EndCause::Displaced);
-            }
-            let unreported = Arc::new(distinct_names(&locked(&self.processes)).into());
-            return Some(EndCause::Reset { unreported });
-        }
-        if (tenure.node, tenure.incarnation) != (own.node, own.incarnation) {
-            return Some(EndCause::Displaced);
-        }
+    pub(super) async fn check_tenure(&self) -> Option<EndCause> {
+        let end = self.tenure.check().await;
         let mut heap = locked(&self.heap);
         // The session continues without mixed files, and its later heaps do not know them.
         if heap.is_none() || !self.is_mixed() {
-            *heap = HeapId::from_bytes(&record.heap_id);
+            *heap = self.tenure.last_head();
         }
-        (tenure.owner != own.owner).then_some(EndCause::Transferred)
+        end.map(|end| self.cause_of(end))
+    }
+
+    fn cause_of(&self, end: TenureEnd) -> EndCause {
+        match end {
+            TenureEnd::Deleted => EndCause::Deleted,
+            TenureEnd::Reset => EndCause::Reset {
+                unreported: Arc::new(distinct_names(&locked(&self.processes)).into()),
+            },
+            TenureEnd::Migrated | TenureEnd::Moved | TenureEnd::Reclaimed => EndCause::Displaced,
+            TenureEnd::Transferred => EndCause::Transferred,
+            TenureEnd::Draining => EndCause::Drained,
+            TenureEnd::LeaseLost => EndCause::NodeLeft,
+            TenureEnd::Finished | TenureEnd::Unreadable => EndCause::Unknown,
+        }
     }
 
     async fn check(&self, node: &Commands) -> Option<EndCause> {
@@ -220,15 +206,7 @@ impl Kept {
         if let Err(error) = self.meter.check_cpu_quota() {
             return Some(EndCause::Quota(error));
         }
-        let cluster = node.cluster.as_ref()?;
-        let state = cluster.state();
-        if let Some(cause) = self.check_tenure(node).await {
-            return Some(cause);
-        }
-        // Another node may have taken the session over. A single node only finds its lease late when it is overloaded.
-        if !cluster.holds_lease() && state.known_nodes().len() > 1 {
-            return Some(EndCause::NodeLeft);
-        }
+        let state = node.cluster.as_ref()?.state();
         drop(self.files.try_lock().ok()?);
         if let Some(runs) = node.runs().filter(crate::run::Runs::is_leaving) {
             // The runs that the node has accepted may need the processes.
@@ -251,20 +229,23 @@ impl Kept {
 }
 
 impl Commands {
-    /// The session's sandbox, which may be ending. It is ended here if the session has changed since its last check.
+    /// The session's sandbox, which may be ending. It is ended here if it has not yet noticed a change of the session.
     pub(super) async fn checked_kept(&self, session: &SessionId) -> Option<Arc<Kept>> {
         let kept = self.kept.get(session)?;
-        let cause = kept.check_tenure(self).await;
+        let cause = kept.check_tenure().await;
         if let Some(cause) = cause.or_else(|| kept.eviction.get().cloned()) {
             kept.stop(cause).await;
         }
         Some(kept)
     }
 
-    /// `None` if the session does not exist, or cannot be read.
-    pub(super) async fn tenure(&self, session: &SessionId) -> Option<Tenure> {
-        let record = self.cluster.as_ref()?.state().session(&session.0).await;
-        record.ok()?.as_ref().map(Tenure::of)
+    /// Starts the tenure of a new sandbox. `None` on a standalone node, which has no sessions.
+    pub(super) async fn tenure(&self, session: SessionId) -> Option<Tenure> {
+        let cluster = self.cluster.as_ref()?;
+        // No claimed session matches an empty record, so such a tenure ends at once.
+        let record = cluster.state().session(&session.0).await;
+        let record = record.ok().flatten().unwrap_or_default();
+        Some(Tenure::of_session(cluster, session, &record, ENDS))
     }
 
     /// Ends the processes of an agent once `has_finished` holds for its record.

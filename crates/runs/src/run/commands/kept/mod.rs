@@ -23,13 +23,12 @@ use common::config::ProjectAccess;
 use lru::LruCache;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sessions::{HeapId, SessionId};
+use sessions::{HeapId, SessionId, Tenure};
 use stored_data::quotas::MeteredRun;
 use utoipa::ToSchema;
 
 pub(super) use self::joining::Hold;
 pub(super) use self::lifetime::EndCause;
-use self::lifetime::Tenure;
 pub use self::ports::{PortConnection, PortError};
 pub use self::remains::COMMIT_FILES_CODE;
 pub(super) use self::remains::Ending;
@@ -67,7 +66,7 @@ pub(super) struct Kept {
     session: SessionId,
     key: CheckoutKey,
     tenure: Tenure,
-    /// The session's last head during that tenure.
+    /// The session's last head that knew its processes.
     heap: Mutex<Option<HeapId>>,
     /// The caller whose command started it.
     starter: Identity,

@@ -126,7 +126,7 @@ impl Kept {
             }) else {
                 return self.settle(Fate::Lost);
             };
-            let tenure_cause = self.check_tenure(&node).await;
+            let tenure_cause = self.check_tenure().await;
             let is_displaced = matches!(tenure_cause, Some(EndCause::Displaced));
             if tenure_cause.is_some_and(|cause| !cause.keeps_files()) {
                 return self.settle(Fate::Lost);

@@ -11,7 +11,7 @@ use cluster::node::{Cluster, Options as ClusterOptions};
 use common::config::{Config, QuotasConfig};
 use egress::Egress;
 use runs::executions::Executions;
-use runs::run::Runs;
+use runs::run::{Runs, RunsParts};
 use service::Services;
 use storage::LocalBlobs;
 use stored_data::blobs::Blobs;
@@ -32,12 +32,19 @@ pub async fn start(config: Arc<Config>, directory: &Path) -> anyhow::Result<(Ser
     let node = cluster
         .member(Instant::now() + CLUSTER_FORMATION_TIMEOUT)
         .await;
-    let node = node.context("timed out waiting for the node to form a cluster")?;
+    node.context("timed out waiting for the node to form a cluster")?;
     let blobs = LocalBlobs::open(&directory.join("blobs"))?;
     let blobs = Blobs::on_nodes(blobs, cluster.clone(), config.as_ref().into());
     let egress = Egress::new(&config.net)?;
-    let mut services = Services::new(config, (directory, false), workers, egress, cluster, blobs)?;
-    services.executions.runs().set_node(node);
+    let mut services = Services::new(
+        config,
+        (directory, false),
+        workers,
+        egress,
+        cluster,
+        blobs,
+        None,
+    )?;
     let runner = Runner::start(&services.tasks, Arc::new(services.agents.clone()));
     // Simulate nodes with different limits: the node that accepts a task allows more than the node that runs it.
     let Services {
@@ -51,17 +58,20 @@ pub async fn start(config: Arc<Config>, directory: &Path) -> anyhow::Result<(Ser
     } = &services;
     let mut generous = config.run.clone();
     generous.limits.output_bytes.max = ACCEPTED_OUTPUT_BYTES;
-    let (own, life) = (Some(cluster.clone()), cluster.incarnation());
-    let generous = Runs::start(
-        (workers.clone(), services.executions.runs().memory().clone()),
-        egress.clone(),
-        services.executions.runs().workspaces().clone(),
-        generous,
-        Quotas::new(QuotasConfig::default()),
-        own,
-        life,
-    );
-    generous.set_node(node);
+    let generous = Runs::start(RunsParts {
+        workers: workers.clone(),
+        memory: services.executions.runs().memory().clone(),
+        egress: egress.clone(),
+        workspaces: services.executions.runs().workspaces().clone(),
+        config: generous,
+        quotas: Quotas::new(QuotasConfig::default()),
+        cluster: Some(cluster.clone()),
+        sessions: None,
+        grants: None,
+        mover: None,
+        tools: None,
+        commands: None,
+    });
     let taken = Executions::new(generous, cluster.clone(), sessions.clone());
     services.tasks = Tasks::new(
         cluster.clone(),

@@ -18,7 +18,8 @@ use futures::StreamExt as _;
 use mcp_client::McpServers;
 use python::PythonSetup;
 use runs::packages::Packages;
-use runs::run::{Event, ExecutionRequest, Runs, ScriptOptions};
+use runs::run::{CommandSetup, Event, ExecutionRequest, Runs, RunsParts, ScriptOptions};
+use runs::tools::Tools;
 use runs::workspace::RunFileRequest;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -131,7 +132,27 @@ async fn local(
     let egress = Egress::new(&config.net)?;
     let mcp_servers = McpServers::new(&config, &egress)?;
     let packages = Packages::new(&config, &egress, None);
-    let runs = Runs::standalone(workers.clone(), egress.clone(), packages, config.run);
+    let (_directory, commands) = match config.commands {
+        Some(commands) => {
+            let directory =
+                tempfile::tempdir().context("cannot create a directory for commands")?;
+            let sandbox = Sandbox::start(commands, directory.path(), egress.clone()).await?;
+            let checkouts = directory.path().join("checkouts");
+            let setup = CommandSetup::new(
+                sandbox,
+                checkouts,
+                &config.run.workspace,
+                agents::has_finished,
+            )?;
+            (Some(directory), Some(setup))
+        }
+        None => (None, None),
+    };
+    let runs = Runs::start(RunsParts {
+        tools: Some(Tools::new(mcp_servers.clone())),
+        commands,
+        ..RunsParts::standalone(workers.clone(), egress.clone(), packages, config.run)
+    });
     let python = if source.language == LanguageArg::Python {
         PythonSetup::new(&runs, &config.net, &egress, config.state)
     } else {
@@ -157,17 +178,6 @@ async fn local(
         let started = python_status::showing(true, current_step, python.start_standalone(&request));
         started.await.context("cannot set up Python")?;
     }
-    let _checkouts = match config.commands {
-        Some(commands) => {
-            let directory =
-                tempfile::tempdir().context("cannot create a directory for commands")?;
-            let sandbox = Sandbox::start(commands, directory.path(), egress).await?;
-            runs.enable_commands(sandbox, directory.path().join("checkouts"), None)?;
-            Some(directory)
-        }
-        None => None,
-    };
-    runs::tools::Tools::register(&runs, mcp_servers.clone());
     // `ctrl_c()` would install the handler only when it is polled, which can be after the first output.
     let mut interrupts = signal(SignalKind::interrupt())?;
     let taken = runs.run(request, None, Some(Duration::ZERO)).await?;

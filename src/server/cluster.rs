@@ -121,8 +121,7 @@ pub(super) async fn track_readiness(services: Services) -> Failure {
     loop {
         match &*phase.borrow_and_update() {
             Phase::Failed(failure) => return failure.clone(),
-            Phase::Member { node, .. } => runs.set_node(*node),
-            Phase::Starting | Phase::Waiting { .. } => {}
+            Phase::Starting | Phase::Waiting { .. } | Phase::Member { .. } => {}
         }
         metrics::update_cluster_metrics(&cluster.status(), cluster.proposals_open());
         let state = state(cluster, runs, &mut led, lease);

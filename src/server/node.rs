@@ -15,6 +15,7 @@ use common::config::{Config, Machine, MemorySource, capacity, hazards};
 use egress::Egress;
 use python::PythonSetup;
 use runs::metrics;
+use runs::run::CommandSetup;
 use runs::templates::Preloader;
 use service::Services;
 use service::chats::ChatMover;
@@ -84,7 +85,16 @@ impl Node {
         let archive = archive.transpose()?;
         let blobs = blobs::open(&config, bucket.as_ref(), &cluster, home.path())?;
         let directory = (home.path(), home.is_persistent());
-        let services = Services::new(Arc::new(config), directory, workers, egress, cluster, blobs);
+        let commands = prepare_commands(sandbox, &config, home).await?;
+        let services = Services::new(
+            Arc::new(config),
+            directory,
+            workers,
+            egress,
+            cluster,
+            blobs,
+            commands,
+        );
         let mut services = services.context("can't start the services")?;
         if let Some(certificate) = &http_certificate
             && let Some(url) = services
@@ -96,21 +106,6 @@ impl Node {
         }
         services.http_certificate = http_certificate;
         services.archive = archive.as_ref().map(|archive| archive.verifier.clone());
-        let checkouts = home.path().join("checkouts");
-        if let Some(sandbox) = sandbox {
-            let runs = services.executions.runs();
-            let enabled = runs.enable_commands(sandbox, checkouts, services.sessions.clone());
-            enabled.context("can't prepare the directory for checkouts")?;
-            if let Some(commands) = runs.commands() {
-                commands.end_processes_with_agents(agents::has_finished);
-            }
-        } else if checkouts.exists() {
-            // They hold users' files, which an erasure on this node would not find.
-            let deleted = spawn_blocking(move || delete_leftovers(&checkouts)).await?;
-            deleted.context(
-                "can't delete the old checkouts; remove `checkouts` from the data directory",
-            )?;
-        }
         if let Some(sessions) = &services.sessions {
             metrics::register(|registry| sessions.metrics().register(registry))?;
         }
@@ -203,6 +198,34 @@ impl Node {
         services.cluster.shutdown().await;
         services.workers.shutdown().await;
     }
+}
+
+/// Prepares the directory for checkouts, or deletes it on a node without commands.
+async fn prepare_commands(
+    sandbox: Option<Sandbox>,
+    config: &Config,
+    home: &DataDirectory,
+) -> anyhow::Result<Option<CommandSetup>> {
+    let checkouts = home.path().join("checkouts");
+    if let Some(sandbox) = sandbox {
+        let setup = CommandSetup::new(
+            sandbox,
+            checkouts,
+            &config.run.workspace,
+            agents::has_finished,
+        );
+        return Ok(Some(
+            setup.context("can't prepare the directory for checkouts")?,
+        ));
+    }
+    if checkouts.exists() {
+        // They hold users' files, which an erasure on this node would not find.
+        let deleted = spawn_blocking(move || delete_leftovers(&checkouts)).await?;
+        deleted.context(
+            "can't delete the old checkouts; remove `checkouts` from the data directory",
+        )?;
+    }
+    Ok(None)
 }
 
 fn start_python(services: &Services) -> AbortOnDropHandle<()> {

@@ -1,7 +1,7 @@
 //! Constructs a node's services and bundles them for the front ends.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use agents::code_tool::CodeTool;
 use agents::{AgentParts, Agents};
@@ -9,7 +9,7 @@ use base::erased::boxed;
 use base::tls::HttpCertificate;
 use cluster::node::Cluster;
 use common::audit::Audit;
-use common::caller::{Caller, Role};
+use common::caller::Caller;
 use common::config::Config;
 use egress::Egress;
 use mcp_client::McpServers;
@@ -19,7 +19,7 @@ use runs::files::Files;
 use runs::packages::Packages;
 use runs::ports::Ports;
 use runs::readiness::Readiness;
-use runs::run::{Runs, default_limits};
+use runs::run::{CommandSetup, Runs, RunsParts, default_limits};
 use runs::templates::Templates;
 use runs::tools::Tools;
 use runs::workspace::Workspaces;
@@ -38,7 +38,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::access::Access;
 use super::cache_eraser::CacheEraser;
-use super::migration::Migrator;
+use super::migration::{Migrator, Mover};
 
 /// All services that a node's HTTP, MCP and gRPC front ends use. Cheap to clone.
 #[derive(Clone)]
@@ -97,6 +97,7 @@ pub struct Services {
     pub holdings: Holdings,
     /// The audit log, or `None` if auditing is off.
     pub audit: Option<Audit>,
+    pub(crate) mover: Arc<Mover>,
 }
 
 impl Services {
@@ -117,18 +118,7 @@ impl Services {
 
     /// The service that migrates the sessions of an engine.
     pub fn migrator(&self) -> Migrator {
-        Migrator {
-            files: self.files.clone(),
-            ports: self.ports.clone(),
-            cluster: self.cluster.clone(),
-            engines: self.engines.clone(),
-            executions: self.executions.clone(),
-            role: if self.access.has_credentials() {
-                Role::User
-            } else {
-                Role::Admin
-            },
-        }
+        self.mover.migrator.clone()
     }
 
     /// Expands abbreviated heap hashes in place.
@@ -161,6 +151,7 @@ impl Services {
         egress: Egress,
         cluster: Cluster,
         blobs: Blobs,
+        commands: Option<CommandSetup>,
     ) -> std::io::Result<Self> {
         let access = Access::new(&config.access, &cluster).map_err(std::io::Error::other)?;
         let audit = config.access.audit.as_ref().map(Audit::open).transpose()?;
@@ -200,7 +191,6 @@ impl Services {
             )?),
         };
         let run = config.run.clone();
-        let (node, incarnation) = (Some(cluster.clone()), cluster.incarnation());
         let kept_by = Some((cluster.clone(), blobs.clone()));
         let new_packages = {
             let egress = egress.clone();
@@ -227,23 +217,42 @@ impl Services {
         if is_kept && config.cluster.is_single_node() {
             grants.sync_server_access(directory)?;
         }
-        let runs = Runs::start(
-            (workers.clone(), memory),
-            egress.clone(),
-            workspaces,
-            run,
-            quotas.clone(),
-            node,
-            incarnation,
-        );
-        runs.enable_grants(grants);
-        if config.access.keys {
-            runs.reserve_slots_for_key_owners(&cluster);
-        }
-        let tools = Tools::register(&runs, mcp_servers.clone());
+        let tools = Tools::new(mcp_servers.clone());
         let ready = Readiness::new();
-        let executions = Executions::new(runs, cluster.clone(), sessions.clone())
-            .with_placement(&config, &ready);
+        // A run may first move its session, and a move starts runs.
+        let mover = Arc::new_cyclic(|mover: &Weak<Mover>| {
+            let runs = Runs::start(RunsParts {
+                workers: workers.clone(),
+                memory,
+                egress: egress.clone(),
+                workspaces,
+                config: run,
+                quotas: quotas.clone(),
+                cluster: Some(cluster.clone()),
+                sessions: sessions.clone(),
+                grants: Some(grants),
+                mover: Some(mover.clone()),
+                tools: Some(tools.clone()),
+                commands,
+            });
+            let executions = Executions::new(runs, cluster.clone(), sessions.clone())
+                .with_placement(&config, &ready);
+            let migrator = Migrator {
+                files: Files::new(executions.clone(), sessions.clone()),
+                ports: Ports::new(executions.clone(), cluster.clone()),
+                cluster: cluster.clone(),
+                engines: engines.clone(),
+                executions,
+                access: access.clone(),
+            };
+            let audit = audit.clone();
+            Mover { migrator, audit }
+        });
+        let executions = mover.migrator.executions.clone();
+        let files = mover.migrator.files.clone();
+        if config.access.keys {
+            executions.runs().reserve_slots_for_key_owners(&cluster);
+        }
         let tasks = Tasks::new(
             cluster.clone(),
             executions.clone(),
@@ -251,10 +260,7 @@ impl Services {
             config.tasks.clone(),
             is_kept,
         );
-        let (streams, files) = (
-            CancellationToken::new(),
-            Files::new(executions.clone(), sessions.clone()),
-        );
+        let streams = CancellationToken::new();
         let parts = AgentParts {
             quotas: quotas.clone(),
             audit: audit.clone(),
@@ -272,7 +278,8 @@ impl Services {
             ready,
             streams,
             kept_in: is_kept.then(|| directory.to_owned()),
-            ports: Ports::new(executions.clone(), cluster.clone()),
+            ports: mover.migrator.ports.clone(),
+            mover,
             tags: Tags::new(cluster.clone(), sessions.clone()),
             templates: Templates::new(cluster.clone(), executions.clone(), engines.clone()),
             backups: Backups::new(

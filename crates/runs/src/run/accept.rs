@@ -152,7 +152,7 @@ impl Runs {
         let keyed = key
             .as_ref()
             .map(|(key, digest)| (key.key.to_string(), *digest));
-        let node = *inner.node.get().ok_or(Error::NotMember)?;
+        let node = inner.node().ok_or(Error::NotMember)?;
         let id = match &request.task {
             None => ExecutionId::new(node, inner.incarnation),
             Some(task) => ExecutionId::of_task(node, inner.incarnation, task),

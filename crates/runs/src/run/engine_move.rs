@@ -6,20 +6,12 @@ use base::erased::boxed;
 use futures::future::BoxFuture;
 use sessions::{MoveNotice, SessionId, Sessions};
 
-use super::Runs;
 use super::drive::FinishGuard;
 
 /// Moves sessions whose engine has a move policy.
 pub trait SessionMover: Send + Sync {
     /// Moves a session if it is due. The caller holds its lock. If the move fails, the session stays as it is.
     fn move_before_run(&self, session: SessionId) -> BoxFuture<'_, ()>;
-}
-
-impl Runs {
-    /// Registers the node's mover. The reference is weak, because the mover starts runs itself.
-    pub fn set_mover(&self, mover: Weak<dyn SessionMover>) {
-        self.inner.mover.get_or_init(|| mover);
-    }
 }
 
 /// Moves the session if it is due, and returns the notice that the run's reply will have.
@@ -29,7 +21,7 @@ pub(super) async fn prepare(
     sessions: &Sessions,
     session: SessionId,
 ) -> Result<Option<MoveNotice>, sessions::Error> {
-    if let Some(mover) = guard.inner.mover.get().and_then(Weak::upgrade) {
+    if let Some(mover) = guard.inner.mover.as_ref().and_then(Weak::upgrade) {
         mover.move_before_run(session).await;
     }
     // Whoever uses the variables may never see the response to an upload.

@@ -1,8 +1,8 @@
-//! Optional features of runs, such as tool calls and commands. Each is a [`FeatureProvider`] that is registered once
-//! with [`Runs::register`] and decides for every run what that run gets.
+//! Optional features of runs, such as tool calls and commands. Each is a [`FeatureProvider`] that [`Runs`] is built
+//! with, and that decides for every run what that run gets.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use egress::{HostCall, Operations};
 use serde_json::{Map, Value};
@@ -110,15 +110,14 @@ impl RunFeatures {
     }
 }
 
-/// The registered providers.
-#[derive(Default)]
-pub(super) struct FeatureProviders(RwLock<Vec<Arc<dyn FeatureProvider>>>);
+/// The node's providers. One that refers to [`Runs`], directly or through another service, must do so weakly.
+pub(super) struct FeatureProviders(pub Vec<Arc<dyn FeatureProvider>>);
 
 impl FeatureProviders {
     /// Collects the features of a run from every provider.
     pub fn features_of(&self, run: &RunScope<'_>) -> Result<RunFeatures, Error> {
         let mut features = RunFeatures::default();
-        for provider in &*self.0.read().unwrap_or_else(PoisonError::into_inner) {
+        for provider in &self.0 {
             provider.provide(run, &mut features)?;
         }
         Ok(features)
@@ -128,8 +127,7 @@ impl FeatureProviders {
 impl Runs {
     /// The capabilities of all optional features, sorted.
     pub fn capabilities(&self) -> Vec<String> {
-        let providers = self.inner.feature_providers.0.read();
-        let providers = providers.unwrap_or_else(PoisonError::into_inner);
+        let providers = &self.inner.feature_providers.0;
         let names: BTreeSet<_> = providers
             .iter()
             .flat_map(|provider| provider.capabilities())
@@ -146,25 +144,14 @@ impl Runs {
 
     /// Whether any optional feature lets code cause external effects.
     pub(super) fn features_may_call_out(&self) -> bool {
-        let providers = self.inner.feature_providers.0.read();
-        let providers = providers.unwrap_or_else(PoisonError::into_inner);
+        let providers = &self.inner.feature_providers.0;
         providers.iter().any(|provider| provider.may_call_out())
     }
 
     /// Whether an optional feature or an open connection ties the session to this node.
     pub(super) fn features_pin(&self, session: &SessionId) -> bool {
-        let providers = self.inner.feature_providers.0.read();
-        let providers = providers.unwrap_or_else(PoisonError::into_inner);
+        let providers = &self.inner.feature_providers.0;
         providers.iter().any(|provider| provider.pins(session))
             || self.inner.connections.holds(session)
-    }
-
-    /// Registers an optional feature, before the node accepts runs. A provider that refers to [`Runs`], directly or
-    /// through another service, must do so weakly.
-    pub fn register(&self, provider: Arc<dyn FeatureProvider>) {
-        let providers = self.inner.feature_providers.0.write();
-        providers
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(provider);
     }
 }

@@ -77,7 +77,9 @@ mod types;
 
 pub(crate) use self::commands::CommandsError;
 pub use self::commands::{COMMIT_FILES_CODE, KeptProcess, PortConnection, PortError};
-pub use self::commands::{Commands, ScriptOptions, ScriptOptionsError, discarded_warning};
+pub use self::commands::{
+    CommandSetup, Commands, ScriptOptions, ScriptOptionsError, discarded_warning,
+};
 pub use self::commands::{DEPENDENCY_DIRECTORIES, ORIGINAL_LINK, VENV_MARKER, project_locations};
 pub use self::limits::largest_limits;
 pub(crate) use admission::ExpectedRun;
@@ -105,7 +107,7 @@ pub(crate) use reply::RunInputs;
 pub use reply::StoredReply;
 pub use request_wire::RequestWire;
 pub use routing_state::RoutingState;
-pub use runs::Runs;
+pub use runs::{Runs, RunsParts};
 pub use sessions::allowlists::{Allowlists, ToolListError};
 pub(crate) use template::TemplateStart;
 pub use types::*;

@@ -1,18 +1,18 @@
 //! [`Runs`], the handle for querying, cancelling and draining this node's executions.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant as StdInstant};
 
 use base::erased;
-use cluster::node::Cluster;
+use cluster::node::{Cluster, Phase};
 use cluster::proto::TaskRecord;
 use common::caller::{Caller, Role};
 use common::config::{ClientAccess, QuotasConfig, RunConfig};
 use common::util::clock::now_ms;
 use egress::Egress;
 use futures::Stream;
-use sessions::DeferredLoad;
+use sessions::{DeferredLoad, Sessions};
 use stored_data::quotas::Quotas;
 use supervisor::memory_budget::MemoryBudget;
 use supervisor::{RunLimits, Workers};
@@ -31,12 +31,14 @@ use super::python_progress::PythonProgress;
 use super::record::{ExecutionEnd, ExecutionRecord};
 use super::registry::Registry;
 use super::{
-    Commands, CommandsError, Error, Event, Execution, ExecutionId, ExecutionList, ExecutionRequest,
-    Language, ListCursor, ListPage, OutputPage, OutputQuery, RunStats, Status, events, outcome,
+    CommandSetup, Commands, CommandsError, Error, Event, Execution, ExecutionId, ExecutionList,
+    ExecutionRequest, FeatureProvider, Language, ListCursor, ListPage, OutputPage, OutputQuery,
+    RunStats, SessionMover, Status, events, outcome,
 };
 use crate::client_grants::{ClientGrants, Grant, GrantError};
 use crate::metrics;
 use crate::packages::Packages;
+use crate::tools::Tools;
 use crate::workspace::Workspaces;
 
 /// This node's executions. Cheap to clone: clones share all state.
@@ -53,15 +55,15 @@ pub(super) struct Inner {
     pub(super) connections: Arc<ConnectionKeeper>,
     pub(super) workspaces: Workspaces,
     pub(super) feature_providers: FeatureProviders,
-    /// Set if the node runs shell commands.
-    pub(super) commands: OnceLock<Arc<Commands>>,
-    pub(super) mover: OnceLock<std::sync::Weak<dyn super::SessionMover>>,
+    /// `None` unless the node runs shell commands.
+    pub(super) commands: Option<Arc<Commands>>,
+    pub(super) mover: Option<Weak<dyn SessionMover>>,
     pub(super) python_progress: PythonProgress,
     /// Empty on a node with sessions.
     pub(super) local_templates: watch::Sender<LocalTemplates>,
     pub(super) second_template_load: DeferredLoad,
-    /// Unset when running standalone.
-    grants: OnceLock<ClientGrants>,
+    /// `None` when running standalone.
+    grants: Option<ClientGrants>,
     /// `None` when running standalone, without a node.
     pub(super) cluster: Option<Cluster>,
     pub(super) config: RunConfig,
@@ -71,8 +73,6 @@ pub(super) struct Inner {
     pub(super) registry: Registry,
     /// Never lock the registry while holding this lock.
     pub(super) redirects: Mutex<Redirects>,
-    /// This node's id, set once the cluster has assigned it.
-    pub(super) node: OnceLock<u64>,
     pub(super) incarnation: u64,
     draining: AtomicBool,
     /// Whether an operator has temporarily stopped this node from accepting work.
@@ -80,74 +80,69 @@ pub(super) struct Inner {
     idle: Notify,
 }
 
-impl Runs {
-    /// Creates a standalone service without a cluster. It uses node id 1.
+/// What [`Runs`] is built from.
+pub struct RunsParts {
+    /// The processes that run code.
+    pub workers: Workers,
+    /// The budget of this node's memory.
+    pub memory: MemoryBudget,
+    /// Egress for the code's external calls.
+    pub egress: Egress,
+    /// The service that provides files to runs.
+    pub workspaces: Workspaces,
+    /// The configuration of runs.
+    pub config: RunConfig,
+    /// Usage and quotas per owner.
+    pub quotas: Quotas,
+    /// `None` when running standalone, without a node.
+    pub cluster: Option<Cluster>,
+    /// `None` on a stateless node.
+    pub sessions: Option<Sessions>,
+    /// Lets requests carry the access of a stdio client.
+    pub grants: Option<ClientGrants>,
+    /// Moves sessions to this node's engine. The reference is weak, because the mover starts runs itself.
+    pub mover: Option<Weak<dyn SessionMover>>,
+    /// The tools of other MCP servers.
+    pub tools: Option<Tools>,
+    /// `None` unless the node runs shell commands.
+    pub commands: Option<CommandSetup>,
+}
+
+impl RunsParts {
+    /// The parts of a service without a cluster, tools or commands.
     pub fn standalone(
         workers: Workers,
         egress: Egress,
         packages: Packages,
         config: RunConfig,
     ) -> Self {
-        let quotas = Quotas::new(QuotasConfig::default());
-        let workspaces = Workspaces::new(&config.workspace, packages, None, std::env::temp_dir());
-        let memory = MemoryBudget::start(config.memory);
-        let runs = Self::start(
-            (workers, memory),
+        Self {
+            workers,
+            memory: MemoryBudget::start(config.memory),
             egress,
-            workspaces,
+            workspaces: Workspaces::new(&config.workspace, packages, None, std::env::temp_dir()),
             config,
-            quotas,
-            None,
-            now_ms(),
-        );
-        runs.set_node(1);
-        runs
+            quotas: Quotas::new(QuotasConfig::default()),
+            cluster: None,
+            sessions: None,
+            grants: None,
+            mover: None,
+            tools: None,
+            commands: None,
+        }
     }
+}
 
-    /// Creates the service for one node incarnation. It rejects executions until [`Self::set_node`] is called.
+impl Runs {
+    /// Creates the service for one node incarnation. It rejects executions until the node is a member.
     ///
     /// Must be called inside a tokio runtime: it spawns a task that evicts expired executions and exits once the last
     /// handle is dropped.
-    pub fn start(
-        (workers, memory): (Workers, MemoryBudget),
-        egress: Egress,
-        workspaces: Workspaces,
-        config: RunConfig,
-        quotas: Quotas,
-        cluster: Option<Cluster>,
-        incarnation: u64,
-    ) -> Self {
-        let memory_bytes = config.limits.memory_mb.default << 20;
-        let released_limits = ReleasedRunLimits {
-            runs_max: config.runs_waiting_max,
-            // Waiting runs have usually allocated little. The rest of the memory is for active runs.
-            bytes_max: config.runs_max as u64 * memory_bytes / 4,
-        };
-        let inner = Arc::new(Inner {
-            admission: Admission::new(config.runs_max, config.queue_max, released_limits),
-            quotas,
-            connections: ConnectionKeeper::new(cluster.clone(), egress.limits().tcp_idle),
-            egress,
-            workspaces,
-            feature_providers: FeatureProviders::default(),
-            cluster,
-            registry: Registry::new(&config),
-            redirects: Mutex::default(),
-            workers,
-            memory,
-            config,
-            commands: OnceLock::new(),
-            mover: OnceLock::new(),
-            python_progress: PythonProgress::default(),
-            local_templates: watch::Sender::default(),
-            second_template_load: DeferredLoad::default(),
-            grants: OnceLock::new(),
-            node: OnceLock::new(),
-            incarnation,
-            draining: AtomicBool::new(false),
-            paused: AtomicBool::new(false),
-            idle: Notify::new(),
-        });
+    pub fn start(parts: RunsParts) -> Self {
+        let inner = Arc::new_cyclic(|inner| Inner::new(parts, inner));
+        if let Some(commands) = &inner.commands {
+            commands.start_sweep();
+        }
         let weak = Arc::downgrade(&inner);
         let ttl = Duration::from_secs(inner.config.execution_ttl_secs);
         let period = (ttl / 10).clamp(Duration::from_secs(1), Duration::from_secs(30));
@@ -164,11 +159,6 @@ impl Runs {
         Self { inner }
     }
 
-    /// Lets requests carry the access of a stdio client.
-    pub fn enable_grants(&self, grants: ClientGrants) {
-        self.inner.grants.get_or_init(|| grants);
-    }
-
     /// The grant for a stdio client's access, or `None` if the node's own access applies.
     ///
     /// # Errors
@@ -177,7 +167,7 @@ impl Runs {
         &self,
         access: Option<&Arc<ClientAccess>>,
     ) -> Result<Option<Arc<Grant>>, GrantError> {
-        let grants = self.inner.grants.get();
+        let grants = self.inner.grants.as_ref();
         grants
             .zip(access)
             .map(|(grants, access)| grants.get(access))
@@ -190,7 +180,7 @@ impl Runs {
         task: &TaskRecord,
         stored: Option<Arc<ClientAccess>>,
     ) -> Result<Option<Arc<ClientAccess>>, Error> {
-        match self.inner.grants.get() {
+        match self.inner.grants.as_ref() {
             Some(grants) => Ok(grants.access_of_task(task, stored)?),
             None => Ok(None),
         }
@@ -206,15 +196,6 @@ impl Runs {
         self.inner
             .admission
             .reserve_for(cluster.state().watch_keys());
-    }
-
-    /// Sets the node id that the cluster assigned.
-    ///
-    /// # Panics
-    /// Panics if a different id was already set.
-    pub fn set_node(&self, node: u64) {
-        let known = *self.inner.node.get_or_init(|| node);
-        assert_eq!(known, node, "the node id must not change");
     }
 
     /// Validates a request against this node's limits, regardless of the current load.
@@ -466,6 +447,63 @@ impl Runs {
 }
 
 impl Inner {
+    fn new(mut parts: RunsParts, this: &Weak<Self>) -> Self {
+        let commands = parts.commands.take();
+        let commands = commands.map(|setup| Arc::new(Commands::new(setup, &parts, this.clone())));
+        let RunsParts {
+            config,
+            cluster,
+            egress,
+            ..
+        } = parts;
+        let mut providers: Vec<Arc<dyn FeatureProvider>> = Vec::new();
+        if let Some(tools) = parts.tools {
+            providers.push(Arc::new(tools));
+        }
+        if let Some(commands) = &commands {
+            providers.push(commands.clone());
+        }
+        let memory_bytes = config.limits.memory_mb.default << 20;
+        let released_limits = ReleasedRunLimits {
+            runs_max: config.runs_waiting_max,
+            // Waiting runs have usually allocated little. The rest of the memory is for active runs.
+            bytes_max: config.runs_max as u64 * memory_bytes / 4,
+        };
+        Self {
+            admission: Admission::new(config.runs_max, config.queue_max, released_limits),
+            quotas: parts.quotas,
+            connections: ConnectionKeeper::new(cluster.clone(), egress.limits().tcp_idle),
+            egress,
+            workspaces: parts.workspaces,
+            feature_providers: FeatureProviders(providers),
+            incarnation: cluster.as_ref().map_or_else(now_ms, Cluster::incarnation),
+            cluster,
+            registry: Registry::new(&config),
+            redirects: Mutex::default(),
+            workers: parts.workers,
+            memory: parts.memory,
+            config,
+            commands,
+            mover: parts.mover,
+            python_progress: PythonProgress::default(),
+            local_templates: watch::Sender::default(),
+            second_template_load: DeferredLoad::default(),
+            grants: parts.grants,
+            draining: AtomicBool::new(false),
+            paused: AtomicBool::new(false),
+            idle: Notify::new(),
+        }
+    }
+
+    /// This node's id, once it is a member. A standalone service has id 1.
+    pub(super) fn node(&self) -> Option<u64> {
+        let Some(cluster) = &self.cluster else {
+            return Some(1);
+        };
+        let is_member = matches!(*cluster.phase().borrow(), Phase::Member { .. });
+        cluster.node().filter(|_| is_member)
+    }
+
     pub(super) fn draining(&self) -> bool {
         self.draining.load(Ordering::SeqCst) || self.paused.load(Ordering::SeqCst)
     }

@@ -26,7 +26,7 @@ pub use self::access::{parse_allowlists, usable_servers};
 use self::call::ToolCalls;
 use self::indexes::Indexes;
 use crate::client_tools::{ClientChannel, RunClient};
-use crate::run::{Error, FeatureProvider, RunFeatures, RunScope, Runs};
+use crate::run::{Error, FeatureProvider, RunFeatures, RunScope};
 
 /// Default number of matches that a search returns.
 pub const SEARCH_LIMIT_DEFAULT: usize = 8;
@@ -72,20 +72,14 @@ pub struct ToolMatch {
 }
 
 impl Tools {
-    fn new(servers: McpServers) -> Self {
+    /// Creates the service. Runs get the tools through [`crate::run::RunsParts`].
+    pub fn new(servers: McpServers) -> Self {
         Self {
             servers,
             indexes: Arc::default(),
             // A run must not get the private directory of a run from before a restart.
             runs: Arc::new(AtomicU64::new(common::util::clock::now_ms() * 1000)),
         }
-    }
-
-    /// Creates the service, and makes the tools available to `runs`.
-    pub fn register(runs: &Runs, servers: McpServers) -> Self {
-        let tools = Self::new(servers);
-        runs.register(Arc::new(tools.clone()));
-        tools
     }
 
     /// Searches the tools that the caller may use. Servers that cannot list their tools are reported as warnings.

@@ -1,6 +1,7 @@
 //! The reasons why a migration does not start, or leaves a session in its engine.
 
 use common::error_code::{CallerError, ErrorCode};
+use common::hint::Hint;
 use runs::{files, run};
 use stored_data::engines;
 
@@ -121,16 +122,16 @@ impl CallerError for Obstacle {
         }
     }
 
-    fn hint(&self) -> Option<&'static str> {
+    fn hint(&self) -> Option<Hint> {
         match self {
-            Self::UnfinishedProgram => Some("let the task finish, or cancel it"),
-            Self::Workspace { .. } => Some("apply the agent's changes, and start a new agent"),
-            Self::Changed => Some("try again when the session is less busy"),
+            Self::UnfinishedProgram => Some("let the task finish, or cancel it".into()),
+            Self::Workspace { .. } => Some("apply the agent's changes, and start a new agent".into()),
+            Self::Changed => Some("try again when the session is less busy".into()),
             Self::NotCompared(error) => error.hint(),
             Self::Failed(error) => error.hint(),
             _ => Some(
                 "the session still works in its engine; an operator can copy its values with `mcp-v8 admin engines move \
-                 --carry-values`, or you can copy its files to a new session with `mcp-v8 session cp OLD: NEW:`",
+                 --carry-values`, or you can copy its files to a new session with `mcp-v8 session cp OLD: NEW:`".into(),
             ),
         }
     }

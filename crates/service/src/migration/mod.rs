@@ -30,22 +30,32 @@ use runs::ports::Ports;
 use stored_data::engines::{self, Engines};
 
 pub use self::error::{Error, Obstacle};
+pub(crate) use self::mover::Mover;
 pub use self::report::{MigrationReport, RunDifference, VolatileRun};
 pub use self::response::RunResponse;
 pub use self::sweep::EngineSweeper;
+use crate::access::Access;
 
 /// Migrates sessions of any owner.
+#[derive(Clone)]
 pub struct Migrator {
     pub(crate) cluster: Cluster,
     pub(crate) engines: Engines,
     pub(crate) executions: Executions,
     pub(crate) files: Files,
     pub(crate) ports: Ports,
-    /// The role of the runs that move sessions under a policy. Users wrote the code, so it must not get the operator's rights.
-    pub(crate) role: Role,
+    pub(crate) access: Access,
 }
 
 impl Migrator {
+    /// The role of the runs that move sessions under a policy. Users wrote the code, so it must not get the operator's rights.
+    fn role(&self) -> Role {
+        match self.access.has_credentials() {
+            true => Role::User,
+            false => Role::Admin,
+        }
+    }
+
     /// Reads this node's state, which may lag.
     async fn has_unfinished_program(
         &self,

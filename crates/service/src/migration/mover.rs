@@ -37,7 +37,7 @@ const LASTING_RETRY_MS: u64 = 24 * 3600 * 1000;
 const REASON_BYTES_MAX: usize = 256;
 
 /// Moves sessions before their runs, and for the sweep.
-pub(super) struct Mover {
+pub(crate) struct Mover {
     pub migrator: Migrator,
     pub audit: Option<Audit>,
 }
@@ -125,7 +125,7 @@ impl Mover {
         let name = Name::from_stored(&session.name);
         let caller = Caller::anonymous_admin().with_identity(Identity {
             owner: Owner::of_record(name.owner()),
-            role: self.migrator.role,
+            role: self.migrator.role(),
             principal: Principal::of_record(&session.principal),
         });
         let attempt = Move {

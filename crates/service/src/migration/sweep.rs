@@ -9,7 +9,6 @@ use cluster::proto::{MovePolicy, NodeRecord, SessionRecord};
 use cluster::state::PAGE_ROWS_MAX;
 use common::util::clock::now_ms;
 use futures::StreamExt as _;
-use runs::run::SessionMover;
 use sessions::MoveTrigger;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -23,7 +22,7 @@ const PAUSE_PER_LISTING_TIME: u32 = 50;
 /// The nodes exchange their shares this often, so a node that cannot move sessions strands none.
 const ROTATION_PERIOD_MS: u64 = 60_000;
 
-/// Moves sessions before their runs and in the background. Dropping it stops both.
+/// Moves sessions in the background until it is dropped.
 pub struct EngineSweeper {
     _task: AbortOnDropHandle<()>,
 }
@@ -47,15 +46,10 @@ impl Pace {
 }
 
 impl EngineSweeper {
-    /// Registers the mover, and spawns the loop. Returns `None` on a node without sessions.
+    /// Spawns the loop. Returns `None` on a node without sessions.
     pub fn start(services: &Services) -> Option<Self> {
         services.sessions.as_ref()?;
-        let mover = Arc::new(Mover {
-            migrator: services.migrator(),
-            audit: services.audit.clone(),
-        });
-        let hook: Arc<dyn SessionMover> = mover.clone();
-        services.executions.runs().set_mover(Arc::downgrade(&hook));
+        let mover = Arc::clone(&services.mover);
         Some(Self {
             _task: AbortOnDropHandle::new(erased::spawn(async move { mover.sweep().await })),
         })

@@ -40,7 +40,7 @@ use self::journal::ReplayedCommands;
 pub(super) use self::journal::journal_packs;
 pub use self::kept::{COMMIT_FILES_CODE, KeptProcess, PortConnection, PortError};
 use self::live::{LiveCommands, LiveState};
-pub use self::node::Commands;
+pub use self::node::{CommandSetup, Commands};
 pub use self::node::{DEPENDENCY_DIRECTORIES, ORIGINAL_LINK, VENV_MARKER};
 use self::options::ScriptRun;
 pub use self::options::{ScriptOptions, ScriptOptionsError};

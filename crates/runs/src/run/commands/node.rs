@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Component, Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use base::erased::{self, spawn_blocking};
@@ -19,7 +19,9 @@ use super::CommandsError;
 use super::kept::{EndCause, KeptSandboxes};
 use super::protocol::CommandFailure;
 use crate::run::runs::Inner;
-use crate::run::{Error, ExecutionRequest, FeatureProvider, RunFeatures, RunScope, Runs};
+use crate::run::{
+    Error, ExecutionRequest, FeatureProvider, RunFeatures, RunScope, Runs, RunsParts,
+};
 use crate::workspace::Workspaces;
 
 /// How often checkouts are compared with their sessions.
@@ -45,7 +47,7 @@ pub struct Commands {
     pub(super) workspaces: Workspaces,
     pub(super) workspace_config: WorkspaceConfig,
     pub(super) kept: KeptSandboxes,
-    pub(super) has_agent_finished: OnceLock<fn(&AgentRecord) -> bool>,
+    pub(super) has_agent_finished: fn(&AgentRecord) -> bool,
     pub(super) quotas: Quotas,
     pub(super) cluster: Option<Cluster>,
     pub(super) sessions: Option<Sessions>,
@@ -55,49 +57,44 @@ pub struct Commands {
     last_run: AtomicU64,
 }
 
-impl Runs {
-    /// Lets runs use commands. Call it once, before the node accepts runs. `directory` is reserved for checkouts, and
-    /// anything in it is deleted.
+/// What a node needs to run commands.
+pub struct CommandSetup {
+    sandbox: Sandbox,
+    checkouts: Checkouts,
+    has_agent_finished: fn(&AgentRecord) -> bool,
+}
+
+impl CommandSetup {
+    /// Reserves `directory` for checkouts, and deletes anything in it. The processes of an agent end once
+    /// `has_agent_finished` holds for its record.
     ///
     /// # Errors
     /// The directory cannot be created or listed.
-    pub fn enable_commands(
-        &self,
+    pub fn new(
         sandbox: Sandbox,
         directory: PathBuf,
-        sessions: Option<Sessions>,
-    ) -> io::Result<()> {
-        let (inner, config) = (&self.inner, sandbox.config());
+        workspace: &WorkspaceConfig,
+        has_agent_finished: fn(&AgentRecord) -> bool,
+    ) -> io::Result<Self> {
+        let config = sandbox.config();
         let settings = CheckoutSettings {
             caches: config.caches.clone(),
             file_owner: sandbox.file_owner(),
-            workspace_bytes_max: inner.workspaces.bytes_max(),
+            workspace_bytes_max: u64::from(workspace.workspace_mb) << 20,
             idle_bytes_max: config.checkout_cache_bytes,
         };
-        let mut mounts = inner.config.workspace.mounts.iter();
-        let projects = mounts.find(|mount| mount.name == PROJECTS_MOUNT);
-        let commands = Arc::new(Commands {
+        Ok(Self {
             checkouts: Checkouts::new(directory, settings)?,
-            workspaces: inner.workspaces.clone(),
-            workspace_config: inner.config.workspace.clone(),
-            kept: KeptSandboxes::default(),
-            has_agent_finished: OnceLock::new(),
-            quotas: inner.quotas.clone(),
-            cluster: inner.cluster.clone(),
-            sessions,
-            runs: Arc::downgrade(inner),
-            projects: projects.map(|mount| mount.directory.clone()),
-            last_run: AtomicU64::new(0),
             sandbox,
-        });
-        erased::spawn(sweep(Arc::downgrade(&commands)));
-        self.register(Arc::clone(inner.commands.get_or_init(|| commands)) as _);
-        Ok(())
+            has_agent_finished,
+        })
     }
+}
 
+impl Runs {
     /// Returns `None` unless this node runs commands.
     pub fn commands(&self) -> Option<&Commands> {
-        self.inner.commands.get().map(Arc::as_ref)
+        self.inner.commands.as_deref()
     }
 }
 
@@ -124,6 +121,30 @@ impl FeatureProvider for Commands {
 }
 
 impl Commands {
+    pub(in crate::run) fn new(setup: CommandSetup, parts: &RunsParts, runs: Weak<Inner>) -> Self {
+        let mut mounts = parts.config.workspace.mounts.iter();
+        let projects = mounts.find(|mount| mount.name == PROJECTS_MOUNT);
+        Self {
+            sandbox: setup.sandbox,
+            checkouts: setup.checkouts,
+            workspaces: parts.workspaces.clone(),
+            workspace_config: parts.config.workspace.clone(),
+            kept: KeptSandboxes::default(),
+            has_agent_finished: setup.has_agent_finished,
+            quotas: parts.quotas.clone(),
+            cluster: parts.cluster.clone(),
+            sessions: parts.sessions.clone(),
+            runs,
+            projects: projects.map(|mount| mount.directory.clone()),
+            last_run: AtomicU64::new(0),
+        }
+    }
+
+    /// Spawns the loop that compares checkouts with their sessions, until the last handle is dropped.
+    pub(in crate::run) fn start_sweep(self: &Arc<Self>) {
+        erased::spawn(sweep(Arc::downgrade(self)));
+    }
+
     /// The `[commands]` settings.
     pub fn config(&self) -> &CommandsConfig {
         self.sandbox.config()

@@ -92,7 +92,7 @@ impl Inner {
     ) -> Result<Limits, Error> {
         // A replay starts no process.
         if request.replay_journal.is_none() {
-            let commands = self.commands.get().ok_or(CommandsError::Off)?;
+            let commands = self.commands.as_ref().ok_or(CommandsError::Off)?;
             commands.require_role(request)?;
             if request.keeps_processes() && commands.config().background_sessions == 0 {
                 return Err(CommandsError::KeepingOff.into());
@@ -116,7 +116,7 @@ impl Inner {
         let bounds = |config: &CommandsConfig| {
             [config.timeout, config.timeout_max].map(|timeout| timeout.as_millis() as u64)
         };
-        let [default_ms, max_ms] = match self.commands.get() {
+        let [default_ms, max_ms] = match self.commands.as_ref() {
             Some(commands) => bounds(commands.sandbox.config()),
             None => bounds(&CommandsConfig::default()),
         };

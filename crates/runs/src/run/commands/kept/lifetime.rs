@@ -5,7 +5,6 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use cluster::proto::AgentRecord;
 use commands::checkout::CheckoutKey;
 use commands::{Exit, LimitExceeded};
 use common::caller::Owner;
@@ -216,9 +215,9 @@ impl Kept {
             return Some(cause.clone());
         }
         let agent_id = locked(&self.agent_id).clone();
-        if let (Some(id), Some(has_finished)) = (agent_id, node.has_agent_finished.get())
+        if let Some(id) = agent_id
             && let Ok(record) = state.agent(&id).await
-            && record.is_none_or(|record| has_finished(&record))
+            && record.is_none_or(|record| (node.has_agent_finished)(&record))
         {
             return Some(EndCause::AgentFinished);
         }
@@ -246,11 +245,6 @@ impl Commands {
         let record = cluster.state().session(&session.0).await;
         let record = record.ok().flatten().unwrap_or_default();
         Some(Tenure::of_session(cluster, session, &record, ENDS))
-    }
-
-    /// Ends the processes of an agent once `has_finished` holds for its record.
-    pub fn end_processes_with_agents(&self, has_finished: fn(&AgentRecord) -> bool) {
-        self.has_agent_finished.get_or_init(|| has_finished);
     }
 
     /// Enforces `background-sessions` after `newest` was committed. The owner with the most loses the least recently

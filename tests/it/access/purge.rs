@@ -6,7 +6,7 @@ use reqwest::Response;
 use serde_json::{Value, json};
 
 use super::person::Person;
-use super::{AuthNode, audit, member_of, released};
+use super::{AuthNode, audit, member_of};
 use crate::cluster::fleet::Fleet;
 use crate::support::{program, run, wait_until};
 
@@ -333,39 +333,4 @@ async fn an_import_over_the_quota_stores_nothing() {
         .header("content-type", "application/octet-stream");
     super::quotas::assert_over_quota(request.body(export).send().await.unwrap(), "stored-mb").await;
     assert_eq!(BlobFiles::of(server.directory.path()).count(), 1);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn is_refused_while_a_member_is_older() {
-    let Some(released) = released::binary(4) else {
-        return;
-    };
-    let mut fleet = Fleet::three_nodes_unstarted();
-    fleet.add_flags(CLUSTER_FLAGS);
-    fleet.members[1].program = released;
-    fleet.start_all().await;
-    let alice = member_of(&fleet, &["alice"]).await;
-    let task = json!({"code": "1", "input": "x".repeat(FILE_BYTES), "delay_ms": 3_600_000});
-    alice.succeeds("POST /api/tasks", task).await;
-    assert_eq!(
-        alice.refused(PURGE, json!({"all": true})).await.1,
-        "older_member"
-    );
-    let endpoint = fleet.members[0].endpoint();
-    let erase = [
-        "admin",
-        "erase",
-        "owner",
-        "alice",
-        "--yes",
-        "--endpoints",
-        &endpoint,
-    ];
-    let refused = run(program().args(erase)).await;
-    let cause = format!("{} runs a version that cannot erase", fleet.members[1].name);
-    assert!(
-        refused.code == Some(1) && refused.err.contains(&cause),
-        "{refused:?}"
-    );
-    fleet.assert_same_state().await;
 }

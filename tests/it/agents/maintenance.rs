@@ -39,6 +39,14 @@ async fn undrain(fleet: &Fleet, node: usize) {
     fleet.ready(node).await;
 }
 
+/// A step waits until the node has stored its engine.
+async fn wait_until_engine_is_stored(api: &Api) {
+    let sleep = json!({"code": "await sleep('1h')"});
+    let task = api.json("POST /api/tasks", sleep).await;
+    let path = format!("/api/tasks/{}", text(&task["task_id"]));
+    wait_until("a step", async || api.get(&path).await["steps"] == 1).await;
+}
+
 async fn task_of(api: &Api, agent: &str) -> Value {
     let agent = api.get(agent).await;
     api.get(&format!("/api/tasks/{}", text(&agent["task_id"])))
@@ -147,9 +155,7 @@ async fn a_drain_waits_for_the_model_and_skips_no_command() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_moves_between_versions_and_survives_the_upgrade() {
-    const OLD: usize = 0;
-    const NEW: usize = 1;
+async fn an_agent_of_an_earlier_release_continues_after_the_upgrade() {
     let Some(released) = binary(3).filter(|_| can_run_commands()) else {
         return;
     };
@@ -160,68 +166,31 @@ async fn an_agent_moves_between_versions_and_survives_the_upgrade() {
         )
     };
     let steps = json!([
-        held(call("write", json!({"file_path": "log", "content": "0 end"}))),
-        held(append(1)),
+        call("write", json!({"file_path": "log", "content": "0 end"})),
+        append(1),
         call("run_js", json!({"code": "globalThis.n = 41"})),
         held(append(2)),
-        held(append(3)),
+        append(3),
         call("run_js", json!({"code": "require('fs').appendFileSync('log', ` ${++n}`)"})),
         bash("cat log"),
         {"text": "{result}"},
     ]);
     let model = StandIn::start(json!({"travel": steps})).await;
-    let mut fleet = Fleet::three_nodes_unstarted();
+    let mut fleet = Fleet::new();
     configure(&mut fleet, &model);
-    let current = std::mem::replace(&mut fleet.members[OLD].program, released);
-    fleet.start_all().await;
-    let old_api = Api(fleet.members[OLD].url(""));
-    let api = Api(fleet.members[NEW].url(""));
-    begin_drain(&fleet, 2).await;
-    let agent = old_api.start(json!({"prompt": "hello"})).await;
-    let session = api.stopped(&agent, "idle").await["session"].take();
-    // The new node claims the workspace, so the old node will forward its first tool call.
-    wait_until("the old engine to be stored", async || {
-        let run = json!({"code": "0", "session": session});
-        api.text("POST /api/exec", run).await.0 == 200
+    let node = fleet.add("n1", &[]);
+    let current = std::mem::replace(&mut fleet.members[node].program, released);
+    fleet.start(node).await;
+    let api = Api(fleet.members[node].url(""));
+    let agent = api.start(json!({"prompt": "travel"})).await;
+    wait_until("the held model call", async || {
+        requests(&model, "travel").await.len() == 4
     })
     .await;
-    let held_on = async |step: usize, node: &str| {
-        wait_until("a model call", async || {
-            requests(&model, "travel").await.len() > step
-        })
-        .await;
-        model.control("/held?wait=1", json!({})).await;
-        assert_eq!(task_of(&api, &agent).await["node"], node, "step {step}");
-    };
-    let release = async || model.control("/release", json!({})).await;
-
-    begin_drain(&fleet, NEW).await;
-    old_api.send(&agent, "travel").await;
-    held_on(0, "n1").await;
-    undrain(&fleet, NEW).await;
-    release().await;
-
-    held_on(1, "n1").await;
-    // The old version gives up an agent only when no node accepts its tool call.
-    begin_drain(&fleet, NEW).await;
-    begin_drain(&fleet, OLD).await;
-    release().await;
-    wait_until("the old node to give up", async || {
-        task_of(&api, &agent).await["status"] != "running"
-    })
-    .await;
-    undrain(&fleet, NEW).await;
-
-    held_on(3, "n2").await;
-    undrain(&fleet, OLD).await;
-    begin_drain(&fleet, NEW).await;
-    release().await;
-
-    held_on(4, "n1").await;
-    fleet.assert_same_state().await;
-    fleet.kill(OLD);
-    fleet.members[OLD].program = current;
-    fleet.start(OLD).await;
+    wait_until_engine_is_stored(&api).await;
+    fleet.kill(node);
+    fleet.members[node].program = current;
+    fleet.start(node).await;
     assert_eq!(
         api.stopped(&agent, "idle").await["answer"],
         "0 1 2 3 end 42"
@@ -250,13 +219,7 @@ async fn an_engine_without_commands_gives_errors_with_remedies() {
             json!({"code": "globalThis.n = 7", "session": "old"}),
         )
         .await;
-    // A step waits until the node has stored its engine.
-    api.json("POST /api/tasks", json!({"code": "await sleep('1h')"}))
-        .await;
-    wait_until("a step", async || {
-        api.get("/api/tasks").await["tasks"][0]["steps"] == 1
-    })
-    .await;
+    wait_until_engine_is_stored(&api).await;
     fleet.stop(node).await;
     fleet.members[node].program = current;
     configure(&mut fleet, &model);

@@ -71,7 +71,7 @@ async fn a_drain_waits_for_the_engine() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn first_sessions_move_between_versions() {
-    let Some(released) = released::binary(4) else {
+    let Some(released) = released::binary(7) else {
         return;
     };
     let mut fleet = single_node();

@@ -356,6 +356,25 @@ impl Fleet {
         self.wait_for_exit(index).await
     }
 
+    /// Makes all nodes run `program` from their next start.
+    pub fn set_program(&mut self, program: &Path) {
+        for member in &mut self.members {
+            program.clone_into(&mut member.program);
+        }
+    }
+
+    /// Stops all nodes, and starts them with the current binary.
+    pub async fn upgrade_after_full_stop(&mut self) {
+        for member in &self.members {
+            member.signal(Signal::TERM);
+        }
+        for index in 0..self.members.len() {
+            self.wait_for_exit(index).await;
+        }
+        self.set_program(Path::new(env!("CARGO_BIN_EXE_mcp-v8")));
+        self.start_all().await;
+    }
+
     /// Waits for a node to exit and returns its exit status.
     pub async fn wait_for_exit(&mut self, index: usize) -> ExitStatus {
         let mut child = self.members[index]

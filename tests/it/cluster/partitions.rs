@@ -9,7 +9,6 @@ use stored_data::blobs::{Pack, PackEncoding};
 
 use super::fleet::Fleet;
 use super::wire::{Block, Link, NodeProxies};
-use crate::access::released::binary;
 use crate::support::{PATIENCE, wait_until};
 
 pub(super) const INCREMENT: &str = "globalThis.n = (globalThis.n ?? 0) + 1";
@@ -338,24 +337,6 @@ async fn a_member_whose_lease_has_expired_does_not_claim_to_be_starting() {
         let (status, reply) = exec(&fleet, node, json!({"code": "1", "session": "new"})).await;
         assert_ne!(reply["code"], "not_member", "{reply}");
         status == 200
-    })
-    .await;
-}
-
-/// Release 0.1.0 neither answers probes nor transfers the leadership when it is drained.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_of_the_first_release_counts_as_reachable_and_can_be_drained() {
-    let Some(released) = binary(1) else { return };
-    let mut fleet = Fleet::three_nodes_unstarted();
-    fleet.members[0].program = released;
-    fleet.start_all().await;
-    fleet.admin_ok(&["transfer-leader", "n1"]).await;
-    assert_eq!(fleet.admin_ok(&["drain", "n1"]).await, "n1: is drained\n");
-    assert_ne!(fleet.leader().await, 0);
-    wait_until("no connection to be reported", async || {
-        let status = fleet.status().await;
-        let mut nodes = status["nodes"].as_array().expect("a list").iter();
-        nodes.all(|it| it["unreachable"] == json!([]) && it["isolated"] == false)
     })
     .await;
 }

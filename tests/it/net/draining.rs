@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use rustix::process::Signal;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::payments::{ASYNC, Payments, STREAM, response, result};
-use crate::access::released;
 use crate::cluster::fleet::Fleet;
 use crate::support::wait_until;
 
@@ -140,33 +139,6 @@ async fn waiting_run_continues_when_the_draining_node_dies() {
     assert!(!later.is_finished());
     shop.fleet.kill(0);
     assert_eq!(result(&response(later).await), "undefined");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn drained_node_of_a_release_without_markers_finishes_its_runs() {
-    let Some(released) = released::binary(4) else {
-        return;
-    };
-    let mut fleet = Fleet::three_nodes_unstarted();
-    fleet.members[0].program = released;
-    let shop = Payments::start(fleet).await;
-    result(
-        &shop
-            .exec(0, &json!({"code": "1", "session": "s"}), &[])
-            .await,
-    );
-    wait_until("the older engine to be stored", async || {
-        let listed = shop.fleet.admin_ok(&["engines", "-o", "json"]).await;
-        let listed: Value = serde_json::from_str(&listed).expect("JSON");
-        listed["engines"][0]["kept"] == true
-    })
-    .await;
-    // Another node has to load the older engine before the held run ends, which can outlast the command's timeout.
-    assert_no_run_fails(&shop, 0, shop.fleet.admin_ok(&["drain", "--no-wait", "n1"])).await;
-    shop.fleet.admin_ok(&["drain", "n1"]).await;
-    let unmarked = shop.exec(1, &shop.request("mixed", json!({})), &[]).await;
-    result(&unmarked);
-    assert_eq!(unmarked["phases"]["marker_ms"], 0.0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -9,7 +9,6 @@ use sse_stream::{Sse, SseStream};
 use super::{ApprovalScene, approve, text};
 use crate::access::member_of;
 use crate::access::person::Person;
-use crate::access::released::binary;
 use crate::cluster::fleet::Fleet;
 use crate::support::PATIENCE;
 use crate::support::web_server::WebServer;
@@ -229,22 +228,6 @@ async fn a_session_id_cannot_turn_forms_on() {
     let connection = Connection::open(&scene.author, "2025-11-25", json!({})).await;
     connection
         .pay(&scene.author, &scene.web)
-        .await
-        .assert_reply_has("Waiting")
-        .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_form_is_shown_while_an_older_node_could_get_its_answer() {
-    let Some(released) = binary(5) else { return };
-    let web = WebServer::start().await;
-    let mut fleet = fleet_with_forms(&web);
-    fleet.members[2].program = released;
-    fleet.start_all().await;
-    let alice = member_of(&fleet, &["alice"]).await;
-    let connection = Connection::open(&alice, "2025-11-25", json!({})).await;
-    connection
-        .pay(&alice, &web)
         .await
         .assert_reply_has("Waiting")
         .await;

@@ -1,16 +1,13 @@
-//! Approvals across the loss of all nodes, on nodes with different MCP servers, and during an upgrade.
+//! Approvals across the loss of all nodes, and on nodes with different MCP servers.
 
 use std::path::Path;
 
 use serde_json::{Value, json};
 
 use super::super::member_of;
-use super::super::person::Person;
-use super::super::released::binary;
-use super::{approve, create, decision_route, json_lines, parked, result, text};
+use super::{approve, create, decision_route, json_lines, parked, result};
 use crate::cluster::fleet::Fleet;
 use crate::support::wait_until;
-use crate::support::web_server::WebServer;
 
 pub(super) fn configure(fleet: &mut Fleet, index: usize, config: &str) {
     let member = &mut fleet.members[index];
@@ -101,64 +98,4 @@ async fn approved_calls_arrive_once_after_all_nodes_are_killed() {
     arrived.sort_by_key(Value::to_string);
     assert_eq!(arrived, [ids[0].clone(), ids[2].clone()]);
     assert_eq!(author.get(&path).await["report"]["output"], "started\n");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn approvals_start_once_the_last_node_is_upgraded() {
-    let Some(released) = binary(2) else { return };
-    let web = WebServer::start().await;
-    let mut fleet = Fleet::three_nodes_unstarted();
-    let current = std::mem::replace(&mut fleet.members[2].program, released);
-    fleet.members[2]
-        .flags
-        .push(format!("--allow-net={}", web.host()));
-    let rule = format!("[net.pay]\nhosts = ['{}']\napprove = true\n", web.host());
-    (0..2).for_each(|index| configure(&mut fleet, index, &rule));
-    fleet.start_all().await;
-    let person = Person::at(fleet.members[0].url(""));
-    let code = format!(
-        "await fetch('{}').then(it => it.status, error => error.cause.code)",
-        web.url("/")
-    );
-    // The older node allows the host, and would send the call unasked.
-    person
-        .moved_to(fleet.members[2].url(""))
-        .runs("old", "1")
-        .await;
-    person.get("/api/sessions/old").await;
-    for (route, body) in [
-        ("POST /api/tasks", json!({"code": code})),
-        ("POST /api/tasks", json!({"code": code, "session": "old"})),
-        ("POST /api/exec", json!({"code": code, "session": "old"})),
-    ] {
-        assert_eq!(
-            person.refused(route, body).await,
-            (503, "older_member".to_owned())
-        );
-    }
-    let offline = create(&person, json!({"code": "1", "allow_net": []})).await;
-    assert_eq!(result(&person, &offline).await, 1);
-    let with_files = person
-        .refused("POST /api/tasks", json!({"code": "1", "files": {"a": "x"}}))
-        .await;
-    assert_eq!(with_files, (503, "older_member".to_owned()));
-    assert!(web.requests().is_empty());
-
-    fleet.stop(2).await;
-    fleet.members[2].program = current;
-    fleet.start(2).await;
-    wait_until("the cluster to take tasks with files", async || {
-        person
-            .ask("POST /api/tasks", json!({"code": "1", "files": {"a": "x"}}))
-            .await
-            .0
-            == 201
-    })
-    .await;
-    let task = create(&person, json!({"code": code})).await;
-    let approval = parked(&person, &task, 1).await.remove(0);
-    // Without authentication, the author cannot be told apart from an approver.
-    approve(&person, &approval).await;
-    assert_eq!(result(&person, text(&approval["task_id"])).await, 200);
-    fleet.assert_same_state().await;
 }

@@ -258,7 +258,7 @@ async fn erases_after_an_upgrade_and_survives_the_leader() {
     };
     let mut fleet = Fleet::three_nodes_unstarted();
     fleet.add_flags(&[&["--auth=keys", "--verify-states=false"], TIMING].concat());
-    let current = std::mem::replace(&mut fleet.members[1].program, released);
+    fleet.set_program(&released);
     fleet.start_all().await;
     let ada = member_of(&fleet, &["ada"]).await;
     let mut writer = CanaryWriter::new("ada", &ada.moved_to(fleet.members[1].url("")));
@@ -273,17 +273,10 @@ async fn erases_after_an_upgrade_and_survives_the_leader() {
         )
         .await;
 
-    let refused = erase(&fleet.members[0], "owner ada --yes").await;
-    assert!(
-        refused.code != Some(0) && refused.err.contains("n2"),
-        "{refused:?}"
-    );
+    fleet.upgrade_after_full_stop().await;
     writer.assert_served().await;
     writer.assert_stored(&search_nodes(&fleet.members));
 
-    fleet.stop(1).await;
-    fleet.members[1].program = current;
-    fleet.start(1).await;
     let leader = fleet.leader().await;
     let report = erase_ok(&fleet.members[leader], "owner ada --yes --no-wait").await;
     fleet.kill(leader);

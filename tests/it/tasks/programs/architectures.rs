@@ -6,7 +6,6 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::ProgramFixture;
-use crate::access::released::binary;
 use crate::cluster::fleet::Fleet;
 use crate::sessions::engines::other_engine;
 use crate::sessions::exec_with_retries;
@@ -125,47 +124,4 @@ async fn state_runs_only_on_its_architecture_and_migrates() {
             .await,
         "text4"
     );
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn aarch64_node_joins_only_after_the_upgrade() {
-    let Some(released) = binary(2) else { return };
-    let directory = tempfile::tempdir().expect("a directory");
-    let aarch64 = aarch64_flag(directory.path()).await;
-    let mut fleet = Fleet::new();
-    let old = fleet.add("old", &[]);
-    let current = std::mem::replace(&mut fleet.members[old].program, released.clone());
-    fleet.start(old).await;
-    let new = fleet.add("new", &["--join", &fleet.members[old].endpoint()]);
-    fleet.start(new).await;
-    let joiners = [("a1", old), ("a2", new)].map(|(name, through)| {
-        fleet.add(
-            name,
-            &["--join", &fleet.members[through].endpoint(), &aarch64],
-        )
-    });
-    for joiner in joiners {
-        fleet.launch(joiner);
-        wait_until("the node to be refused", async || {
-            fleet.members[joiner].log().contains("supports only x86_64")
-        })
-        .await;
-        assert!(!fleet.is_ready(joiner).await);
-    }
-    fleet.kill(joiners[0]);
-
-    // The upgrade also moves the old node's data directory to aarch64.
-    fleet.kill(old);
-    fleet.members[old].program = current;
-    fleet.members[old].flags.push(aarch64);
-    fleet.start(old).await;
-    fleet.ready(joiners[1]).await;
-
-    let late = fleet.add("late", &["--join", &fleet.members[new].endpoint()]);
-    fleet.members[late].program = released;
-    fleet.launch(late);
-    wait_until("the old version to be refused", async || {
-        fleet.members[late].log().contains("too old to join")
-    })
-    .await;
 }

@@ -1,4 +1,4 @@
-//! Feature levels: nodes that join, and clusters that mix the current version with released binaries.
+//! Nodes of the previous release that join, and a session of the first release.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -7,6 +7,8 @@ use super::{CountingHost, ProgramFixture};
 use crate::access::released::binary;
 use crate::cluster::fleet::Fleet;
 use crate::support::{program, reserve_port, run, wait_until};
+
+const PREVIOUS_FORMAT: u32 = 7;
 
 /// A single node that advertises a closed port, so a node that it adds is registered but never comes up.
 async fn unreachable_leader() -> ProgramFixture {
@@ -36,65 +38,47 @@ impl ProgramFixture {
         .await;
     }
 
-    async fn steps_of_a_sleep(&self) -> Value {
-        let task = self
-            .wait_until_finished(&self.start_task("await sleep(400)").await)
-            .await;
-        assert_eq!(task["status"], "succeeded", "{task}");
-        task["steps"].clone()
+    /// A reset uses a feature that the previous release lacks, if all members have it.
+    async fn reset_a_session(&self) {
+        self.exec("s", "1").await;
+        let undo = json!({"commit": -1});
+        let (status, session) = self.post("/api/sessions/s/reset", undo).await;
+        assert_eq!(status, 200, "{session}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_joining_node_does_not_lower_the_feature_level() {
+async fn the_previous_release_joins_until_a_new_feature_is_used() {
     let mut scene = unreachable_leader().await;
-    let joiner = scene.standby("n2", None).await.expect("the current binary");
+    for name in ["n2", "n3"] {
+        let Some(old) = scene.standby(name, Some(PREVIOUS_FORMAT)).await else {
+            return;
+        };
+        scene.add_member(old).await;
+        scene.reset_a_session().await;
+        scene.fleet.kill(old);
+        let remove = ["members", "remove", "--force", name];
+        scene.fleet.admin_ok(&remove).await;
+    }
+
+    // A member that has never come up does not lower the level.
+    let joiner = scene.standby("n4", None).await.expect("the current binary");
     scene.add_member(joiner).await;
     scene.fleet.kill(joiner);
+    scene.reset_a_session().await;
 
-    let url = scene.fleet.members[0].url("/api/sessions/s/files/a.txt");
-    let upload = scene.fleet.client.put(url).body("a").send().await;
-    assert_eq!(upload.expect("the node answers").status(), 201);
-    let code = "await fetch(input + '/plain/pay', { method: 'POST' }); await signal('go')";
-    let id = scene.start_task(code).await;
-    scene.wait_until_parked(&id).await;
-    scene.fleet.kill(0);
-    scene.fleet.start(0).await;
-    scene.signal(&id, "go", json!(7)).await;
-    assert_eq!(scene.result(&id).await, 7);
-    assert_eq!(scene.bank.times_performed("pay"), 1);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_old_joiner_gets_no_unknown_command_and_is_refused_once_checkpoints_exist() {
-    let mut scene = unreachable_leader().await;
-    let Some(first) = scene.standby("n2", Some(1)).await else {
-        return;
-    };
-    scene.add_member(first).await;
-    assert_eq!(scene.steps_of_a_sleep().await, Value::Null);
-    scene.fleet.kill(first);
-    let remove = ["members", "remove", "--force", "n2"];
-    scene.fleet.admin_ok(&remove).await;
-
-    // 0.2.0 has checkpoints, although it reports the same version as 0.1.0.
-    let second = scene.standby("n3", Some(2)).await.expect("0.2.0");
-    scene.add_member(second).await;
-    assert_eq!(scene.steps_of_a_sleep().await, 1);
-
-    let late = scene.standby("n4", Some(1)).await.expect("0.1.0");
-    let address = scene.fleet.members[late].endpoint();
+    let late = scene.standby("n5", Some(PREVIOUS_FORMAT)).await;
+    let address = scene.fleet.members[late.expect("the released binary")].endpoint();
     wait_until("the old standby to be refused", async || {
         let added = scene.fleet.admin(&["members", "add", &address]).await;
         assert_ne!(added.code, Some(0), "{added:?}");
         added.err.contains("too old to join")
     })
     .await;
-    assert_eq!(scene.steps_of_a_sleep().await, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_of_the_first_release_runs_tasks_during_the_upgrade_and_migrates_offline() {
+async fn a_session_of_the_first_release_runs_tasks_and_migrates_offline() {
     let Some(released) = binary(1) else { return };
     // The published engine of 0.1.0 needs AVX-512 under its own node; one with other V8 flags does not.
     let directory = tempfile::tempdir().expect("a directory");
@@ -111,31 +95,29 @@ async fn a_session_of_the_first_release_runs_tasks_during_the_upgrade_and_migrat
     );
 
     let bank = CountingHost::open().await;
-    let mut fleet = Fleet::three_nodes_unstarted();
-    let (current, peers) = (
-        fleet.members[0].program.clone(),
-        fleet.members[0].flags.clone(),
-    );
-    let new_flags = [peers, vec![format!("--allow-net={}", bank.host())]].concat();
-    fleet.members[0].flags.clone_from(&new_flags);
-    fleet.members[1].flags.clone_from(&new_flags);
-    let old = &mut fleet.members[2];
-    old.program = released;
-    old.flags
-        .push(format!("--engine-file={}", engine.display()));
-    // With no task slots on the session's node, a current node runs the tasks and forwards them there.
-    old.flags.push("--tasks-running-max=0".to_owned());
+    let mut fleet = Fleet::new();
+    fleet.add("n1", &[&format!("--engine-file={}", engine.display())]);
+    fleet.set_program(&released);
     fleet.start_all().await;
     let mut scene = ProgramFixture { fleet, bank };
 
     let pay = "await fetch(input + '/plain/pay', { method: 'POST' })";
-    let reworded = "try { atob('*') } catch (error) { console.log(error.message) }; atob('a')";
-    for code in ["globalThis.done = []", pay, reworded] {
+    for code in ["globalThis.done = []", pay] {
         let body = json!({"session": "old", "code": code, "input": scene.bank.url()});
-        let url = scene.fleet.members[2].url("/api/exec");
+        let url = scene.fleet.members[0].url("/api/exec");
         let reply = scene.fleet.client.post(url).json(&body).send().await;
         assert_eq!(reply.expect("the node responds").status(), 200);
     }
+    wait_until("the old engine to be stored", async || {
+        let listed = scene.fleet.admin_ok(&["-o", "json", "engines"]).await;
+        let listed: Value = serde_json::from_str(&listed).expect("JSON");
+        let mut engines = listed["engines"].as_array().into_iter().flatten();
+        engines.any(|it| it["sessions"] == 1 && it["kept"] == true)
+    })
+    .await;
+    scene.fleet.members[0].flags = vec![format!("--allow-net={}", scene.bank.host())];
+    scene.fleet.upgrade_after_full_stop().await;
+
     let mut ids = Vec::new();
     for number in 0..3 {
         let code = format!("await new Promise(it => setTimeout(it, 100)); done.push({number})");
@@ -146,17 +128,6 @@ async fn a_session_of_the_first_release_runs_tasks_during_the_upgrade_and_migrat
         assert_eq!(task["report"]["result"], number + 1, "{task}");
         assert_eq!(task["attempts"], 1, "{task}");
     }
-
-    wait_until("the old engine to be stored", async || {
-        let listed = scene.fleet.admin_ok(&["-o", "json", "engines"]).await;
-        let listed: Value = serde_json::from_str(&listed).expect("JSON");
-        let mut engines = listed["engines"].as_array().into_iter().flatten();
-        engines.any(|it| it["sessions"] == 1 && it["kept"] == true)
-    })
-    .await;
-    scene.fleet.stop(2).await;
-    (scene.fleet.members[2].program, scene.fleet.members[2].flags) = (current, new_flags);
-    scene.fleet.start(2).await;
 
     for code in ["import 'node:fs'", "await import('ms')", "await sleep(1)"] {
         let body = json!({"session": "old", "code": code});
@@ -180,8 +151,6 @@ async fn a_session_of_the_first_release_runs_tasks_during_the_upgrade_and_migrat
     let refused = run(program().args(["session", "migrate", "old", "--url", &url])).await;
     assert_eq!(refused.code, Some(1), "{refused:?}");
     assert!(refused.out.contains("/plain/pay"), "{refused:?}");
-    // The messages of `atob` were reworded after 0.1.0, which does not count as a difference.
-    assert!(!refused.out.contains("atob"), "{refused:?}");
     scene
         .command(&["session", "migrate", "old", "--force"])
         .await;

@@ -213,7 +213,7 @@ async fn paused_schedule_runs_only_when_triggered() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn timeline_continues_from_the_steps_of_the_previous_release() {
+async fn timeline_continues_from_the_steps_of_an_earlier_release() {
     let Some(released) = binary(3) else {
         return;
     };

@@ -1,4 +1,4 @@
-//! Rolling upgrades of nodes while tasks are waiting.
+//! Upgrades of nodes while tasks are waiting.
 
 use futures::StreamExt as _;
 use serde_json::{Value, json};
@@ -25,38 +25,20 @@ async fn create_many_tasks(scene: &ProgramFixture, body: impl Fn(usize) -> Value
 async fn first_release_tasks_finish_and_checkpoints_start_after_upgrade() {
     let Some(released) = binary(1) else { return };
     let mut fleet = Fleet::three_nodes_unstarted();
-    let current = fleet.members[0].program.clone();
-    fleet
-        .members
-        .iter_mut()
-        .for_each(|it| it.program.clone_from(&released));
+    fleet.set_program(&released);
     fleet.start_all().await;
     let mut scene = ProgramFixture {
         fleet,
         bank: CountingHost::open().await,
     };
     let timer = |at| json!({"code": format!("await new Promise(done => setTimeout(done, 1100, {at}))"), "delay_ms": at * 10_000 / task_count()});
-    let mut ids = create_many_tasks(&scene, timer).await;
-    for index in 0..3 {
-        scene.fleet.stop(index).await;
-        scene.fleet.members[index].program.clone_from(&current);
-        scene.fleet.start(index).await;
-        ids.push(
-            scene
-                .create(json!({"code": timer(ids.len())["code"]}))
-                .await,
-        );
-    }
+    let ids = create_many_tasks(&scene, timer).await;
+    scene.fleet.upgrade_after_full_stop().await;
     for (at, id) in ids.iter().enumerate() {
         assert_eq!(scene.result(id).await, at);
     }
-    wait_until("tasks to take steps", async || {
-        scene
-            .wait_until_finished(&scene.start_task("await sleep(1100)").await)
-            .await["steps"]
-            == 1
-    })
-    .await;
+    let sleeper = scene.start_task("await sleep(1100)").await;
+    assert_eq!(scene.wait_until_finished(&sleeper).await["steps"], 1);
     scene.fleet.assert_same_state().await;
 }
 

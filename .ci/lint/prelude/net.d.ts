@@ -160,10 +160,18 @@ declare namespace Net {
   /** internal/net/outbound/bridge.js describes the members. */
   interface Bridge {
     readonly clientRequest: any;
+    certificateRulesFor(url: string): CertificateRules | undefined;
     close(): void;
     endExchange(keepsAlive: boolean): void;
     fail(error: Error): void;
     shutdown(): void;
+  }
+
+  /** crates/egress/src/net/certificate_rules.rs */
+  interface CertificateRules {
+    __proto__: null;
+    ca?: string;
+    servername?: string;
   }
 
   /** A request that a bridge has turned into a host call. */

@@ -3,6 +3,7 @@
 mod allowlists;
 mod approval_rules;
 mod calls;
+mod certificate_rules;
 mod draining;
 mod handshakes;
 mod lost_responses;

@@ -3,6 +3,7 @@
 
 const { Socket, _normalizeArgs } = require("node:net");
 const { unavailable } = require("internal:errors");
+const { NODE_ROOTS, checkServerIdentity } = require("internal:net/tcp/certificates");
 const missing = require("internal:missing");
 
 const HINT = "TLS is available only for HTTPS requests, and for hosts with a tcp:// entry. To start a server, use node:http or node:net";
@@ -36,6 +37,7 @@ class TLSSocket extends Socket {
     const { TCP } = require("ext:deno_node/internal_binding/tcp_wrap.ts");
     const wrapsSocket = stream instanceof Socket && !options?.isServer;
     super({ allowHalfOpen, highWaterMark, onread, signal, handle: wrapsSocket ? new TCP() : undefined });
+    this._tlsOptions = options ?? {};
     if (stream && !wrapsSocket) {
       this._handle = Object.assign(new TCP(), { _parentWrap: new JSStreamSocket() });
       this._write = this._writev = () => this.destroy(unavailable("TLS over an existing stream", HINT));
@@ -102,9 +104,9 @@ module.exports = {
   SecureContext, TLSSocket, connect,
   /** @param {object} [options] */
   createSecureContext: (options) => new SecureContext(options),
-  checkServerIdentity: require("internal:net/tcp/certificates").checkServerIdentity,
+  checkServerIdentity,
   CLIENT_RENEG_LIMIT: 3, CLIENT_RENEG_WINDOW: 600, DEFAULT_ECDH_CURVE: "auto", DEFAULT_MIN_VERSION: "TLSv1.2",
   DEFAULT_MAX_VERSION: "TLSv1.3", DEFAULT_CIPHERS: "TLS_AES_256_GCM_SHA384:TLS_AES_128_GCM_SHA256",
   getCiphers: () => [],
-  rootCertificates: [],
+  rootCertificates: [NODE_ROOTS],
 };

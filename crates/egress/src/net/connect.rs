@@ -15,9 +15,11 @@ use tokio::net::TcpStream;
 use tokio::time::{Duration, sleep, timeout};
 use url::Host;
 
+use super::certificate_rules::CertificateRules;
 use super::connection::{Connection, send_upgrade};
 use super::fault;
 use super::peer_socket::PeerSocket;
+use super::pool::Key;
 use super::sockets::Sockets;
 use super::tls::Tls;
 use super::upload::Upload;
@@ -59,10 +61,11 @@ impl Connector {
     ///
     /// # Errors
     /// The address is denied; DNS, TCP, the proxy or a handshake fails; or the connect timeout expires.
-    pub async fn open(&self, to: &Destination, permit: &Permit) -> Result<Connection, Failure> {
+    pub async fn open(&self, key: &Key) -> Result<Connection, Failure> {
+        let to = &key.to;
         self.with_timeout(to, async {
-            let route = self.route(to, permit, false).await?;
-            let (wire, is_http2) = self.wrap_tls(route.wire, to, true).await?;
+            let route = self.route(to, &key.permit, false).await?;
+            let (wire, is_http2) = self.wrap_tls(route.wire, to, &key.certificate_rules, true).await?;
             let forward = route.proxy.map(|proxy| proxy.authorization);
             Connection::begin(wire, is_http2, forward, self.header_bytes_max).await
         })
@@ -73,10 +76,10 @@ impl Connector {
     ///
     /// # Errors
     /// The address is denied; DNS, TCP, the proxy or TLS fails; or the connect timeout expires.
-    pub async fn open_raw(&self, to: &Destination, permit: &Permit) -> Result<Transport, Failure> {
+    pub async fn open_raw(&self, to: &Destination, permit: &Permit, rules: &CertificateRules) -> Result<Transport, Failure> {
         self.with_timeout(to, async {
             let route = self.route(to, permit, true).await?;
-            Ok(self.wrap_tls(route.wire, to, false).await?.0)
+            Ok(self.wrap_tls(route.wire, to, rules, false).await?.0)
         })
         .await
     }
@@ -129,12 +132,13 @@ impl Connector {
         &self,
         wire: Transport,
         to: &Destination,
+        rules: &CertificateRules,
         may_be_http2: bool,
     ) -> Result<(Transport, bool), Failure> {
         if !to.is_secure {
             return Ok((wire, false));
         }
-        let secure = self.tls.secure(wire, &to.host, may_be_http2).await;
+        let secure = self.tls.secure(wire, &to.host, rules, may_be_http2).await;
         secure.map_err(|error| fault::of_tls(&error, &to.host))
     }
 
@@ -170,7 +174,8 @@ impl Connector {
         let (stream, socket) = PeerSocket::share(stream, to.address());
         let mut wire: Transport = Box::new(stream);
         if proxy.is_secure {
-            let secure = self.tls.secure(wire, &proxy.host, false).await;
+            let rules = CertificateRules::default();
+            let secure = self.tls.secure(wire, &proxy.host, &rules, false).await;
             (wire, _) = secure.map_err(|error| fault::of_tls(&error, &proxy.host))?;
         }
         let is_tunnel = to.is_secure || is_raw;

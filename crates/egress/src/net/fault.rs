@@ -6,6 +6,7 @@ use std::io;
 use tokio_rustls::rustls::{self, CertificateError};
 use url::Host;
 
+use super::certificate_rules::BrokenRule;
 use crate::{Failure, FailureCode};
 
 /// Converts a failed TCP connection attempt.
@@ -24,6 +25,10 @@ pub fn of_connect(error: &io::Error, host: &Host<String>, port: u16) -> Failure 
 
 /// Converts a failed TLS handshake.
 pub fn of_tls(error: &io::Error, host: &Host<String>) -> Failure {
+    if let Some(rule) = find_cause::<BrokenRule>(error) {
+        let message = format!("the certificate of {host} is not accepted: {rule}");
+        return Failure::new(FailureCode::TlsFailed, message);
+    }
     let Some(fault) = find_cause::<rustls::Error>(error) else {
         let message = format!(
             "the connection to {host} closed during the TLS handshake: {error}; the port may not support TLS"

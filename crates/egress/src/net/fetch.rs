@@ -104,6 +104,7 @@ impl Net {
                 principal: call_context.principal.clone(),
                 permit,
                 to: outgoing.to.clone(),
+                certificate_rules: outgoing.certificate_rules.clone(),
             };
             // An idempotent request on a pooled connection may be sent twice, which an approval or a rule can forbid.
             let unknown = effects.as_ref().and_then(|effects| effects.unknown);
@@ -241,7 +242,7 @@ impl Net {
                 ConnectRole::Free => break,
             }
         }
-        let connection = self.0.connector.open(&key.to, &key.permit).await?;
+        let connection = self.0.connector.open(key).await?;
         pool.opened(key, &connection);
         if let Some(first) = first {
             first.send_replace(true);

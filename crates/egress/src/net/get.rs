@@ -103,6 +103,7 @@ impl Net {
             principal: Principal::default(),
             permit: policy.permit(&outgoing.to, "GET", url.path())?,
             to: outgoing.to,
+            certificate_rules: outgoing.certificate_rules,
         };
         let mut request = Request::new(Upload::default());
         *request.headers_mut() = outgoing.headers;

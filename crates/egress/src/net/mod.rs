@@ -4,10 +4,12 @@
 //! * `request`: validates a script's request. `upload`, `download`: stream the bodies in chunks.
 //! * `messages`: WebSocket messages. `tunnel`: raw connections, for TCP and the proxy of shell commands.
 //! * `connect`, built on `tls` and `sockets`: opens a connection to an address that the policy allows.
+//! * `certificate_rules`: what code demands of a server's certificate.
 //! * `connection`, `pool`: send a request on a connection, and keep idle connections for reuse.
 //! * `decode`: decompresses bodies. `fault`: converts errors into the failures that scripts see.
 
 mod aliases;
+mod certificate_rules;
 mod connect;
 mod connection;
 mod decode;

@@ -8,6 +8,7 @@ use common::caller::Principal;
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant, sleep};
 
+use super::certificate_rules::CertificateRules;
 use super::connection::Connection;
 use crate::policy::{Destination, Permit};
 
@@ -19,12 +20,13 @@ const IDLE_CONNECTIONS_MAX: usize = 16;
 /// Maximum number of pool keys. The least recently used one is evicted first.
 const POOL_ENTRIES_MAX: usize = 256;
 
-/// A connection is reused only for the same principal, permit and destination.
+/// A connection is reused only for the same principal, permit, destination and certificate rules.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Key {
     pub principal: Principal,
     pub permit: Permit,
     pub to: Destination,
+    pub certificate_rules: CertificateRules,
 }
 
 /// Connections that are available for reuse.

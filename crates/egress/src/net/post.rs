@@ -35,6 +35,7 @@ impl Net {
             principal: Principal::default(),
             permit: policy.permit(&outgoing.to, "POST", url.path())?,
             to: outgoing.to,
+            certificate_rules: outgoing.certificate_rules,
         };
         if policy.needs_approval(&key.to, "POST", url.path(), &outgoing.headers) {
             let message = "a webhook cannot use a URL that has an approval rule";

@@ -10,6 +10,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
 use serde::Deserialize;
 use url::{Position, Url};
 
+use super::certificate_rules::CertificateRules;
 use super::connection::Target;
 use super::fault::invalid;
 use crate::Failure;
@@ -36,6 +37,8 @@ struct FetchRequest<'a> {
     /// The client reads a socket, so it may verify a checksum of the bytes that it receives.
     #[serde(default)]
     may_verify_checksum: bool,
+    #[serde(default)]
+    certificate_rules: CertificateRules,
 }
 
 /// Header names and values. Each character of a value represents one byte (Latin-1).
@@ -52,6 +55,7 @@ pub struct OutgoingRequest {
     pub length: Option<u64>,
     pub hop: u32,
     pub may_verify_checksum: bool,
+    pub certificate_rules: CertificateRules,
 }
 
 impl OutgoingRequest {
@@ -102,6 +106,7 @@ impl OutgoingRequest {
         outgoing.length = parsed.length.or(declared);
         outgoing.hop = parsed.hop;
         outgoing.may_verify_checksum = parsed.may_verify_checksum;
+        outgoing.certificate_rules = parsed.certificate_rules.bounded()?;
         Ok(outgoing)
     }
 
@@ -122,6 +127,7 @@ impl OutgoingRequest {
             length: None,
             hop: 0,
             may_verify_checksum: false,
+            certificate_rules: CertificateRules::default(),
             host,
             url,
         };

@@ -18,6 +18,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use url::Host;
 
 use super::NetError;
+use super::certificate_rules::CertificateRules;
 use super::connect::Transport;
 
 /// The ALPN protocols offered to a host, in order of preference.
@@ -74,6 +75,7 @@ impl Tls {
         &self,
         wire: Transport,
         host: &Host<String>,
+        rules: &CertificateRules,
         may_be_http2: bool,
     ) -> io::Result<(Transport, bool)> {
         let name = match host {
@@ -87,8 +89,11 @@ impl Tls {
             true => &ready.http,
             false => &ready.http1,
         };
-        let stream = connector.connect(name, wire).await?;
-        let is_http2 = stream.get_ref().1.alpn_protocol() == Some(HTTP[0]);
+        let stream = connector.connect(name.clone(), wire).await?;
+        let (_, session) = stream.get_ref();
+        let chain = session.peer_certificates().unwrap_or_default();
+        rules.check(chain, &name, &*ready.verifier).map_err(io::Error::other)?;
+        let is_http2 = session.alpn_protocol() == Some(HTTP[0]);
         Ok((Box::new(LenientEof(stream)), is_http2))
     }
 }

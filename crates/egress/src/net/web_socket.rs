@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
+use super::certificate_rules::CertificateRules;
 use super::connection::{origin_form, send_upgrade};
 use super::download::ReplySender;
 use super::fault::{self, invalid};
@@ -31,6 +32,8 @@ struct WebSocketRequest<'a> {
     protocols: Vec<String>,
     #[serde(borrow, default)]
     headers: Headers<'a>,
+    #[serde(default)]
+    certificate_rules: CertificateRules,
 }
 
 #[derive(Serialize)]
@@ -77,7 +80,8 @@ impl Net {
     ) -> Result<(Socket, HandshakeReply), Failure> {
         let parsed: WebSocketRequest<'_> = serde_json::from_str(request)
             .map_err(|error| invalid(format!("the WebSocket request is invalid: {error}")))?;
-        let outgoing = OutgoingRequest::to(Method::GET, &parsed.url, parsed.headers)?;
+        let mut outgoing = OutgoingRequest::to(Method::GET, &parsed.url, parsed.headers)?;
+        outgoing.certificate_rules = parsed.certificate_rules.bounded()?;
         step.set_target(WEB_SOCKET, &outgoing.host);
         let host = outgoing.host.clone();
         let shaken = self.handshake(call_context, outgoing, &parsed.protocols, step);
@@ -125,7 +129,7 @@ impl Net {
         *request.headers_mut() = outgoing.headers;
         let connector = &self.0.connector;
         let bytes_max = connector.header_bytes_max;
-        let wire = connector.open_raw(&outgoing.to, &permit).await?;
+        let wire = connector.open_raw(&outgoing.to, &permit, &outgoing.certificate_rules).await?;
         call_context.before_send(WEB_SOCKET, step).await?;
         let is_switched = |status| status == StatusCode::SWITCHING_PROTOCOLS;
         let (head, wire) = send_upgrade(wire, request, bytes_max, is_switched)

@@ -53,14 +53,15 @@ const checkAborted = ({ body, signal }) => {
 /**
  * Sends a request, and what it becomes where servers lead on. Gives the call with the last answer.
  * @param {() => InstanceType<typeof HttpCall>} newCall
+ * @param {Net.CertificateRules} [certificateRules]
  */
-const follow = async (request, signal, newCall) => {
+const follow = async (request, signal, newCall, certificateRules) => {
   internal.checkSocketInterception?.();
   // The node refuses a hop too many: how many there may be is its operator's word.
   for (let hop = 0; ; hop++) {
     checkPort(request.url[PORT]);
     const call = newCall();
-    await call.open(request, signal, hop);
+    await call.open(request, signal, hop, certificateRules);
     if (call.reply === undefined) throw call.reason();
     let goesOn = true;
     try {
@@ -83,10 +84,10 @@ const { fetch } = {
     const scheme = request.url[PROTOCOL];
     const isRemote = scheme === "http:" || scheme === "https:";
     const dispatcher = init?.dispatcher ?? globalThis[DISPATCHER] ?? globalThis[OLD_DISPATCHER];
-    if (isRemote && dispatcher) {
-      internal.modules.requireBuiltin("internal:net/outbound/options").checkDispatcher(dispatcher, request.url[HOSTNAME]);
-    }
-    const state = isRemote ? responseOf(await follow(request, signal, newCall), request, signal) : fetchLocally(request);
+    const rules = isRemote && dispatcher
+      ? internal.modules.requireBuiltin("internal:net/outbound/options").readDispatcher(dispatcher, request.url[HOSTNAME])
+      : undefined;
+    const state = isRemote ? responseOf(await follow(request, signal, newCall, rules), request, signal) : fetchLocally(request);
     if (integrity !== "") await checkIntegrity(state, integrity);
     return create(state);
   },

@@ -29,7 +29,7 @@ const addPair = (pairs, name, value) => {
 };
 
 /** What the node is asked for. */
-const questionOf = (request, hop) => {
+const questionOf = (request, hop, certificateRules) => {
   const { body, method } = request;
   const headers = list();
   const given = request.headerList();
@@ -47,6 +47,7 @@ const questionOf = (request, hop) => {
   else if (body.bytes !== undefined) length = lengthOf(body.bytes);
   const question = { __proto__: null, method, url: withoutFragment(request.url[HREF]), headers, hop };
   if (length >= 0) question.length = length;
+  if (certificateRules !== undefined) question.certificate_rules = certificateRules;
   return question;
 };
 
@@ -84,7 +85,7 @@ class HttpCall extends Incoming {
   }
 
   /** Sends a request. Afterwards there is a `reply`, or a `reason` why there is none. */
-  open(request, signal, hop) {
+  open(request, signal, hop, certificateRules) {
     this.promise = new Promise((resolve) => {
       this.#settle = resolve;
       this.hop = hop;
@@ -99,7 +100,7 @@ class HttpCall extends Incoming {
         else if (lengthOf(bytes) > (host.shared[internal.PROGRAM] || WHOLE_BYTES_MAX)) this.#outgoing = new Outgoing(bytes);
         sent = this.#outgoing === undefined ? bytes : true;
       }
-      this.call = openCall(FETCH, questionOf(request, hop), sent, this);
+      this.call = openCall(FETCH, questionOf(request, hop, certificateRules), sent, this);
       if (signal === undefined) return;
       this.#signal = signal;
       const isSafe = this.#isGet || request.method === "HEAD" || request.method === "OPTIONS";

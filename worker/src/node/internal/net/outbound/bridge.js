@@ -17,6 +17,8 @@ class Bridge {
   #endpoint;
   #socket;
   #authority;
+  /** @type {Net.CertificateRules | undefined} */
+  #certificateRules = undefined;
   #parser = new MessageParser({ isRequest: true, headerBytesMax: HEADER_BYTES_MAX }, this);
   /** The request in progress. @type {Net.Exchange | undefined} */
   #exchange = undefined;
@@ -39,6 +41,9 @@ class Bridge {
     this.#endpoint = endpoint;
     this.#socket = socket;
     this.#authority = `${hostname.includes(":") ? `[${hostname}]` : hostname}:${port}`;
+    if (socket._tlsOptions !== undefined) {
+      this.#certificateRules = require("internal:net/outbound/options").certificateRulesOf(socket._tlsOptions, hostname);
+    }
     endpoint.attach({
       onData: (bytes) => this.#parse(bytes),
       onEnd: () => this.#endInput(),
@@ -54,6 +59,12 @@ class Bridge {
   /** The `http.ClientRequest` that uses the connection, unless the client is another library. */
   get clientRequest() {
     return this.#socket._httpMessage;
+  }
+
+  /** The socket's options do not concern the target of a request for a proxy. @param {string} url */
+  certificateRulesFor(url) {
+    const rules = this.#certificateRules;
+    return rules && new URL(url).host === new URL(`https://${this.#authority}`).host ? rules : undefined;
   }
 
   /** @param {Net.Head} head */

@@ -53,7 +53,10 @@ class HttpExchange {
     this.target = `${method} ${url.split("/")[2]}`;
     this.#bridge = bridge;
     this.#endpoint = endpoint;
-    this.#request = { method, url, headers: withoutHeaders(headers, CONNECTION_HEADERS), length, may_verify_checksum: true };
+    this.#request = {
+      method, url, headers: withoutHeaders(headers, CONNECTION_HEADERS), length, may_verify_checksum: true,
+      certificate_rules: bridge.certificateRulesFor(url),
+    };
     // With the node's default, a client could get an encoded body that it has not asked for.
     if (headerValue(headers, "accept-encoding") === undefined) this.#request.headers.push(["accept-encoding", "identity"]);
     this.#isHttp11 = minorVersion > 0;

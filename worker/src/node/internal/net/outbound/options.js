@@ -1,7 +1,8 @@
-// The node makes the connections of HTTP clients, so it cannot obey their options. These functions refuse those that would
-// change whom a request reaches, or as whom. Options that only tune a connection, or weaken its checks, do no harm.
+// The node makes the connections of HTTP clients, so it cannot obey most of their options. These functions pass on or refuse
+// those that would change whom a request reaches, or as whom. Options that only tune a connection, or weaken its checks, do no harm.
 
 const { unavailable } = require("internal:errors");
+const { authoritiesOf, checkServerIdentity, rejectsUnauthorized } = require("internal:net/tcp/certificates");
 
 /**
  * @param {any} options those of `tls.connect`
@@ -12,7 +13,7 @@ const refusalOfTls = (options, hostname) => {
   const { cert, pfx } = options.secureContext?.options ?? options;
   if ([cert, pfx].flat().some(Boolean)) return unavailable("A TLS client certificate", "authenticate with a header");
   const check = options.checkServerIdentity;
-  if (typeof check !== "function" || check === require("internal:net/tcp/certificates").checkServerIdentity) return undefined;
+  if (typeof check !== "function" || check === checkServerIdentity) return undefined;
   const refusal = unavailable("Checking the certificate of an HTTPS server in code", "remove checkServerIdentity; the node verifies it");
   let isRead = false;
   const certificate = new Proxy({}, {
@@ -27,8 +28,28 @@ const refusalOfTls = (options, hostname) => {
   }
 };
 
-/** Throws unless `fetch` gives the same response without this dispatcher of undici. @param {any} dispatcher @param {string} hostname */
-const checkDispatcher = (dispatcher, hostname) => {
+/**
+ * What the options demand of the server's certificate, beyond the node's own verification.
+ * @param {any} options those of `tls.connect`
+ * @param {string} hostname
+ * @returns {Net.CertificateRules | undefined}
+ */
+const certificateRulesOf = (options, hostname) => {
+  const { ca, keeps_roots: keepsRoots } = authoritiesOf(options);
+  // Another function has accepted the name in `refusalOfTls`.
+  const checksName = (options.checkServerIdentity ?? checkServerIdentity) === checkServerIdentity;
+  const name = String(options.servername || hostname);
+  const hasOtherName = checksName && name.toLowerCase() !== hostname.toLowerCase();
+  if ((keepsRoots && !hasOtherName) || !rejectsUnauthorized(options)) return undefined;
+  return { __proto__: null, ca: keepsRoots ? undefined : ca, servername: hasOtherName ? name : undefined };
+};
+
+/**
+ * Returns what `fetch` needs to give the same response as this dispatcher of undici, or throws if it cannot.
+ * @param {any} dispatcher
+ * @param {string} hostname
+ */
+const readDispatcher = (dispatcher, hostname) => {
   const remedy = "use the fetch of the package undici with it";
   if (dispatcher.isMockActive) throw unavailable("A MockAgent for the global fetch", remedy);
   if (/^_?(?:Socks5)?ProxyAgent\d*$/.test(dispatcher.constructor?.name)) {
@@ -39,6 +60,7 @@ const checkDispatcher = (dispatcher, hostname) => {
   if (options.socketPath) throw unavailable("A Unix socket for the global fetch", remedy);
   const refusal = refusalOfTls(options, hostname);
   if (refusal !== undefined) throw refusal;
+  return certificateRulesOf(options.connect ?? {}, hostname);
 };
 
-module.exports = { checkDispatcher, refusalOfTls };
+module.exports = { certificateRulesOf, readDispatcher, refusalOfTls };

@@ -48,6 +48,7 @@ class WebSocketTunnel {
       url: url.replace(/^http/, "ws"),
       protocols: headerItems(headers, "sec-websocket-protocol"),
       headers: withoutHeaders(headers, HANDSHAKE_HEADERS),
+      certificate_rules: bridge.certificateRulesFor(url),
     };
   }
 

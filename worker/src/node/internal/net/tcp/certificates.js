@@ -3,6 +3,24 @@
 const { Buffer } = require("node:buffer");
 const { isIP } = require("internal:net/addresses");
 
+/** The only entry of `tls.rootCertificates`. It is a comment in PEM, and stands for the roots that the node trusts. */
+const NODE_ROOTS = "# The root certificates of the node\n";
+
+/**
+ * The option `ca` as one text, and whether it includes the node's roots.
+ * @param {any} options those of `tls.connect`
+ * @returns {{ ca?: string, keeps_roots: boolean }}
+ */
+const authoritiesOf = (options) => {
+  const { ca } = options.secureContext?.options ?? options;
+  if (!ca) return { keeps_roots: true };
+  const pem = [ca].flat().filter(Boolean).map((item) => Buffer.from(item).toString()).join("\n");
+  return { ca: pem, keeps_roots: pem.includes(NODE_ROOTS) };
+};
+
+/** @param {any} options those of `tls.connect` */
+const rejectsUnauthorized = (options) => (options.rejectUnauthorized ?? internal.process.env.NODE_TLS_REJECT_UNAUTHORIZED !== "0") !== false;
+
 /** @param {Uint8Array} der */
 const parseCertificate = (der) => new (require("internal:crypto/x509").X509Certificate)(der);
 
@@ -46,4 +64,4 @@ const verify = (session, hostname, checkIdentity = checkServerIdentity) => {
   return checkIdentity(hostname, peerCertificate(session));
 };
 
-module.exports = { checkServerIdentity, peerCertificate, verify };
+module.exports = { NODE_ROOTS, authoritiesOf, checkServerIdentity, peerCertificate, rejectsUnauthorized, verify };

@@ -1,13 +1,8 @@
 // TLS for a `tls.TLSSocket` whose connection the node holds. The node encrypts, and the socket carries plain text.
 
-const { Buffer } = require("node:buffer");
 const { unavailable } = require("internal:errors");
-const { verify } = require("internal:net/tcp/certificates");
+const { authoritiesOf, rejectsUnauthorized, verify } = require("internal:net/tcp/certificates");
 const { nameOf } = require("internal:net/tcp/routing");
-
-/** @param {unknown} value one or several certificates, as text or as bytes */
-const toPem = (value) =>
-  [value].flat().map((item) => (typeof item === "string" ? item : Buffer.from(/** @type {Uint8Array} */ (item)).toString())).join("\n");
 
 /**
  * Performs the handshake, and emits `secureConnect` or destroys the socket.
@@ -16,7 +11,7 @@ const toPem = (value) =>
  * @param {(session: Net.TlsSession) => void} onSession
  */
 const secure = (socket, options, onSession) => {
-  const { ca, cert, key, pfx } = options.secureContext?.options ?? options;
+  const { cert, key, pfx } = options.secureContext?.options ?? options;
   if (cert || key || pfx) {
     socket.destroy(unavailable("A TLS client certificate", "log in with a password"));
     return;
@@ -24,7 +19,7 @@ const secure = (socket, options, onSession) => {
   const given = options.servername || options.host || socket._parent?._host;
   const hostname = nameOf(given || socket._handle.remoteName);
   const alpn = Array.isArray(options.ALPNProtocols) ? options.ALPNProtocols.map(String) : [];
-  socket._handle.startTls({ servername: hostname, ca: ca ? toPem(ca) : undefined, alpn }, (/** @type {Net.TlsSession} */ session) => {
+  socket._handle.startTls({ servername: hostname, ...authoritiesOf(options), alpn }, (/** @type {Net.TlsSession} */ session) => {
     onSession(session);
     let error;
     try {
@@ -37,7 +32,7 @@ const secure = (socket, options, onSession) => {
     socket.authorizationError = error ? error.code ?? error.message : null;
     socket.alpnProtocol = session.alpn ?? false;
     socket.servername = options.servername || false;
-    if (error && (options.rejectUnauthorized ?? internal.process.env.NODE_TLS_REJECT_UNAUTHORIZED !== "0") !== false) {
+    if (error && rejectsUnauthorized(options)) {
       socket.destroy(error);
       return;
     }

@@ -181,6 +181,7 @@ declare namespace Prelude {
     StringPrototypeStartsWith: Method<string, "startsWith">;
     StringPrototypeToLowerCase: Method<string, "toLowerCase">;
     StringPrototypeToUpperCase: Method<string, "toUpperCase">;
+    StringPrototypeIsWellFormed: Method<string, "isWellFormed">;
     StringPrototypeToWellFormed: Method<string, "toWellFormed">;
     StringPrototypeValueOf: Method<string, "valueOf">;
     SymbolPrototypeToString: Method<symbol, "toString">;

@@ -197,3 +197,22 @@ async fn a_result_is_complete_or_only_text() {
     assert_eq!(cycle.get("result"), None, "{cycle}");
     assert_eq!(cycle["result_truncated"], false, "{cycle}");
 }
+
+#[tokio::test]
+async fn keys_that_differ_only_in_lone_surrogates_are_not_merged() {
+    let node = Node::start(&[]).await;
+    let exec = async |code: &str| node.exec(json!({"code": code})).await.1;
+    for code in [
+        r"new Map([['a\ud800', 1], ['a\ud801', 2]])",
+        r"[{'\udc00': 1, '\ufffd': 2}]",
+    ] {
+        let reply = exec(code).await;
+        assert_eq!(reply.get("result"), None, "{reply}");
+        let warnings = reply["warnings"].to_string();
+        assert!(warnings.contains("only in lone surrogates"), "{reply}");
+    }
+    let reply = exec(r"const a = {'\ud800': 1}; [a, a, {'\ud801': a}]").await;
+    let replaced = json!({"\u{fffd}": 1});
+    let expected = json!([replaced, replaced, {"\u{fffd}": replaced}]);
+    assert_eq!(reply["result"], expected, "{reply}");
+}

@@ -173,6 +173,18 @@ async fn diff_reports_changed_files() {
     assert!(printed.err.contains("leaves out large"), "{printed:?}");
 }
 
+#[tokio::test]
+async fn diff_distinguishes_lone_surrogates_in_keys_and_names() {
+    let node = Node::start(&[]).await;
+    let setup = r"let map = new Map([['\ud800', 1]]); globalThis['\ud800'] = globalThis['\ud801'] = 1";
+    run(&node, "s", setup).await;
+    let changes = r"map = new Map([['\ud801', 1]]); globalThis['\ud800'] = 2";
+    run(&node, "s", changes).await;
+    let (_, diff) = get(&node, "/api/sessions/s/diff").await;
+    let found: Vec<_> = names(&diff).into_iter().map(|it| it.0).collect();
+    assert_eq!(found, [r#""\ud800""#, "map"], "{diff}");
+}
+
 /// A name, its first value, and a change that its printed form does not show.
 const HIDDEN_CHANGES: [(&str, &str, &str); 22] = [
     ("buffer", "Buffer.alloc(4096)", "buffer[2000] = 1"),

@@ -130,6 +130,7 @@ class Values(NotebookTest):
             ("{'a': [float('nan')]}", {"a": [None]}, "result['a'][0] (nan)"),
             ("10 ** 5000", "1" + "0" * 5000, "53 bits"),
             ("{1: 'a', '1': 'b'}", [[1, "a"], ["1", "b"]], "duplicate keys"),
+            ("{chr(0xd800): 'a', chr(0xd801): 'b'}", [["\ufffd", "a"], ["\ufffd", "b"]], "duplicate keys"),
             ("pd.DataFrame([[1, 2]], columns=['a', 'a'])", {"columns": ["a", "a"], "data": [[1, 2]]}, "duplicate column"),
             ("[1j]", None, "result[0] (complex)"),
             ("{'rows': (row for row in [1])}", None, "result['rows'] (generator)"),

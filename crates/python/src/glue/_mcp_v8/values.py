@@ -203,7 +203,7 @@ class _Encoder:
     def _object(self, keys: Collection[Any], items: Collection[Any]) -> str:
         self._expect(5 * len(keys))
         names = [_key_text(key) for key in keys]
-        if len(set(names)) < len(names):
+        if len({name if name.isascii() else _SURROGATE.sub("\ufffd", name) for name in names}) < len(names):
             self._record_change("duplicate keys", "a list of [key, value] pairs")
             return self._array(list(zip(keys, items, strict=True)))
         self._spend(max(2 * len(names) + 1, 2))

@@ -64,7 +64,7 @@ methods("Promise", Promise.prototype, ["then"]);
 methods("RegExp", RegExp.prototype, ["exec"]);
 methods("Set", Set.prototype, ["add", "delete"]);
 methods("String", String.prototype, [
-  "charCodeAt", "codePointAt", "endsWith", "includes", "indexOf", "padEnd", "padStart", "repeat",
+  "charCodeAt", "codePointAt", "endsWith", "includes", "indexOf", "isWellFormed", "padEnd", "padStart", "repeat",
   "slice", "startsWith", "toLowerCase", "toUpperCase", "toWellFormed", "valueOf",
 ]);
 methods("Symbol", Symbol.prototype, ["toString", "valueOf"]);

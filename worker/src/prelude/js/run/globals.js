@@ -1,8 +1,8 @@
 // What a realm has by name beside what it came with, for whoever compares two of them. Runs none of its code.
 
 const {
-  FunctionPrototypeToString, ObjectHasOwn, ObjectIs, ReflectDefineProperty, ReflectGetOwnPropertyDescriptor, ReflectOwnKeys,
-  globalThis, list,
+  FunctionPrototypeToString, JSONStringify, ObjectHasOwn, ObjectIs, ReflectDefineProperty, ReflectGetOwnPropertyDescriptor,
+  ReflectOwnKeys, StringPrototypeIsWellFormed, globalThis, list,
 } = internal.primordials;
 const { createContentsHasher, inspect, touchedGlobals } = internal;
 
@@ -83,7 +83,8 @@ internal.globals = (withHashes) => {
   for (let i = 0; i < variables.length; i++) {
     const { name, value } = variables[i];
     const contents = hash(value === ACCESSOR ? ReflectGetOwnPropertyDescriptor(globalThis, name) : value);
-    rows[i] = [name, "", contents.hash, contents.unhashed];
+    // In UTF-8, names that differ only in lone surrogates would be equal.
+    rows[i] = [StringPrototypeIsWellFormed(name) ? name : JSONStringify(name), "", contents.hash, contents.unhashed];
   }
   // After the hashes, because printing an error can call `Error.prepareStackTrace`.
   for (let i = 0; i < variables.length; i++) {

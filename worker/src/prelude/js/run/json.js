@@ -3,9 +3,9 @@
 
 const {
   ArrayBufferIsView, ArrayIsArray, DatePrototypeGetTime, JSONStringify, Map, MapIteratorPrototypeNext, MapPrototypeEntries,
-  MapPrototypeGet, MapPrototypeGetSize, MapPrototypeSet, NumberIsFinite, NumberPrototypeValueOf, ObjectPrototype,
+  MapPrototypeGet, MapPrototypeGetSize, MapPrototypeSet, NumberIsFinite, NumberPrototypeValueOf, ObjectHasOwn, ObjectPrototype,
   ReflectGetPrototypeOf, ReflectOwnKeys, SetIteratorPrototypeNext, SetPrototypeGetSize, SetPrototypeValues,
-  StringPrototypeEndsWith, StringPrototypeIncludes, StringPrototypeSlice, StringPrototypeStartsWith,
+  StringPrototypeEndsWith, StringPrototypeIncludes, StringPrototypeIsWellFormed, StringPrototypeSlice, StringPrototypeStartsWith,
   StringPrototypeToWellFormed, TypeError, list,
 } = internal.primordials;
 const { behindProxies, hookOf, identify, ownData, prototypeOf } = internal;
@@ -98,6 +98,8 @@ class JsonWriter {
   #safePrototype = null;
   /** One copy for each Map and Set, so that `JSON.stringify` notices a cycle. @type {Map<object, object> | undefined} */
   #copies;
+  /** By object, the keys with lone surrogates, under their replacements. @type {Map<object, Record<string, string>> | undefined} */
+  #replacedKeys;
   #charsLeft;
   #hasExactNumbers;
   /** Whether every object so far is an array or a literal, and none is the product of a getter or of `toJSON`. */
@@ -132,6 +134,7 @@ class JsonWriter {
 
   /** @param {object} holder @param {string} key @param {any} item @returns {unknown} */
   #replace(holder, key, item) {
+    if (!StringPrototypeIsWellFormed(key) && item !== undefined) this.#checkReplacedKey(holder, key);
     let written = item;
     let chars = 4;
     switch (typeof item) {
@@ -168,6 +171,18 @@ class JsonWriter {
     this.#charsLeft -= chars + (key.length > 0 && !ArrayIsArray(holder) ? key.length + 4 : 1);
     this.#expect(0);
     return written;
+  }
+
+  /** Lone surrogates later become U+FFFD, and of two equal keys, a parser keeps one. @param {object} holder @param {string} key */
+  #checkReplacedKey(holder, key) {
+    this.#replacedKeys ??= new Map();
+    const originals = MapPrototypeGet(this.#replacedKeys, holder) ?? /** @type {any} */ ({ __proto__: null });
+    MapPrototypeSet(this.#replacedKeys, holder, originals);
+    const replacement = StringPrototypeToWellFormed(key);
+    originals[replacement] ??= key;
+    if (originals[replacement] !== key || ObjectHasOwn(holder, replacement)) {
+      this.#refuse(holder, key, "under a key that differs from another only in lone surrogates", "rename one of them");
+    }
   }
 
   /** @param {number} chars */

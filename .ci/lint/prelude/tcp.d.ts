@@ -85,6 +85,7 @@ declare namespace Net {
     idle_secs?: number;
     interval_secs?: number;
     probes?: number;
+    user_timeout_ms?: number;
   }
 
   interface TlsOptions {

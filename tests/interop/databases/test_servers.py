@@ -1,6 +1,7 @@
 """Logins to servers that are set up as their own manuals advise, where psql works, and the keepalive of connections."""
 
 import re
+import socket
 from pathlib import Path
 
 import pytest
@@ -123,3 +124,20 @@ connection.connect(("127.0.0.1", input))"""
     with Valkey() as server, PythonNode(f"--allow-net={server.entry()}", "--timeout-secs=120") as node:
         node.client.result(code, session="s", input=server.port)
         assert [round(secs, -3) for secs in keepalive_secs(server.port)] == [5000]
+
+
+def test_the_user_timeout_ends_a_connection_whose_peer_takes_no_data() -> None:
+    code = f"""
+import socket
+connection = socket.create_connection(("127.0.0.1", input))
+connection.setsockopt(socket.IPPROTO_TCP, {socket.TCP_USER_TIMEOUT}, 500)
+try:
+    while True:
+        connection.sendall(bytes(1 << 16))
+except OSError as error:
+    outcome = str(error)
+outcome"""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port = listener.getsockname()[1]
+        with PythonNode(f"--allow-net=tcp://127.0.0.1:{port}", "--timeout-secs=120") as node:
+            assert "timed out" in node.client.result(code, input=port)

@@ -103,7 +103,7 @@ def test_libpq_parameters_are_obeyed():
     port, closed = servers.postgres().port, nodes.closed_port()
     cases = [
         ({"connect_timeout": "2"}, {}, "select pg_sleep(2.5), 1", "1"),
-        ({}, {"connect_timeout": 0, "keepalives": 1, "keepalives_idle": 30}, "select 1", "1"),
+        ({}, {"connect_timeout": 0, "keepalives": 1, "keepalives_idle": 30, "tcp_user_timeout": 9000}, "select 1", "1"),
         ({"options": "-csearch_path=sales -c timezone=Asia/Tokyo"}, {}, "show search_path", "sales"),
         ({}, {"options": "-c datestyle=SQL,DMY"}, "select date '03/02/2026'", "2026-02-03"),
         ({"application_name": "a b", "fallback_application_name": "c"}, {}, "show application_name", "a b"),

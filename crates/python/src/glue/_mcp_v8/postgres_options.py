@@ -28,10 +28,10 @@ VARIABLES = {
 }
 SETTING_VARIABLES = {"datestyle": "PGDATESTYLE", "timezone": "PGTZ"}
 PG8000_ARGUMENTS = ("replication", "sock", "source_address", "ssl_context", "tcp_keepalive", "timeout", "unix_sock")
-# libpq also ignores the first on a system without that socket option. No statement is prepared.
-WITHOUT_EFFECT = ("tcp_user_timeout", "prepare_threshold")
-# TCP_KEEPIDLE, TCP_KEEPINTVL and TCP_KEEPCNT.
-TCP_OPTIONS = {"keepalives_idle": 4, "keepalives_interval": 5, "keepalives_count": 6}
+# No statement is prepared.
+WITHOUT_EFFECT = ("prepare_threshold",)
+# TCP_KEEPIDLE, TCP_KEEPINTVL, TCP_KEEPCNT and TCP_USER_TIMEOUT.
+TCP_OPTIONS = {"keepalives_idle": 4, "keepalives_interval": 5, "keepalives_count": 6, "tcp_user_timeout": 18}
 # The values that can be obeyed, with the default first.
 CHOICES = {
     "channel_binding": ("prefer", "disable", "require"),

@@ -22,7 +22,7 @@ ERRORS_BY_CODE = {
     "login_failed": errno.ECONNREFUSED,
 }
 # TCP_KEEPIDLE, TCP_KEEPINTVL and TCP_KEEPCNT.
-KEEPALIVE_TIMES = {4: "idle_secs", 5: "interval_secs", 6: "probes"}
+KEEPALIVE_TIMES = {4: "idle_secs", 5: "interval_secs", 6: "probes", 18: "user_timeout_ms"}
 LOOPBACK = "127.0.0.1"
 
 type Address = tuple[str, int]
@@ -211,7 +211,7 @@ def shutdown(sock: socket.socket, how: int) -> None:
 
 
 def setsockopt(sock: socket.socket, level: int, option: int, value: object, _length: int = 0) -> None:
-    """The node applies the options for keepalive. The others are only remembered."""
+    """The node applies the options for keepalive, and TCP_USER_TIMEOUT. The others are only remembered."""
     _options.setdefault(sock, {})[level, option] = value
     _send_keepalive(sock)
 

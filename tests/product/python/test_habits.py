@@ -127,6 +127,12 @@ class Scripts(HabitTest):
             outcome = self.result("python(*input[1], env=input[0])", input=[variables, arguments])
             self.assertEqual(outcome[:2], [status, output], outcome)
 
+    def test_only_an_inherited_hash_seed_is_accepted(self):
+        self.assertEqual(self.result("python('-c', '1', env={'PYTHONHASHSEED': '0'})"), [0, "", ""])
+        refused = "try:\n    python('-c', '1', env={'PYTHONHASHSEED': '1'})\nexcept NotImplementedError as error:\n    why = str(error)\nwhy"
+        self.assertIn("always 0", self.result(refused))
+        self.assertEqual(self.result("import os; os.environ['PYTHONHASHSEED'] = '42'; python('-c', '1')"), [0, "", ""])
+
     def test_an_immediate_exit_runs_no_handler(self):
         script = "import os\ntry:\n    os._exit(4)\nexcept:\n    print('except')\nfinally:\n    print('finally')\nprint('end')"
         for _ in range(2):

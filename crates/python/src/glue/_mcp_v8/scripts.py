@@ -45,6 +45,7 @@ def run(arguments: list[str], command: Command) -> Outcome:
     os.listdir(command.directory)
     if any(not name or "=" in name or "\0" in name + value for name, value in command.environment.items()):
         raise ValueError("illegal environment variable")
+    _check_hash_seed(command.environment.get("PYTHONHASHSEED"))
     earlier_files = open_files.OpenFiles()
     with ExitStack() as stack:
         source, output, errors = files = [stack.enter_context(TemporaryFile(buffering=0, dir="/tmp")) for _ in STREAMS]
@@ -66,6 +67,15 @@ def run(arguments: list[str], command: Command) -> Outcome:
         gc.collect()
     earlier_files.release_added()
     return outcome
+
+
+def _check_hash_seed(seed: str | None) -> None:
+    """Every script has the seed 0, so a comparison of scripts with different seeds would find no difference.
+
+    A seed that the session has set for itself only asks for repeatable hashes, which they are.
+    """
+    if seed not in (None, "", "0", "random", os.environ.get("PYTHONHASHSEED")):
+        raise NotImplementedError(f"PYTHONHASHSEED={seed} is not available in this sandbox, where the seed is always 0; remove it")
 
 
 def _isolate_libraries(stack: ExitStack) -> None:

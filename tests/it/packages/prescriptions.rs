@@ -90,6 +90,10 @@ async fn lock_files_and_settings_are_obeyed_or_refused() {
             "leaf@1.1.0",
         ),
         (
+            manifest(json!({"overrides": {"leaf": "9"}})),
+            "override or resolution cannot be met, because no version of leaf",
+        ),
+        (
             manifest(json!({"overrides": {"leaf": "npm:other@1"}})),
             "package_denied",
         ),

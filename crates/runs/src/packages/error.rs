@@ -124,6 +124,8 @@ pub enum Error {
          the override, or {INSTALL_IN_A_COMMAND}"
     )]
     Override { name: String, range: String },
+    #[error("the project's override or resolution cannot be met, because {source}")]
+    UnmetOverride { source: Box<Error> },
     #[error(
         "an import cannot apply the project's `{key}` in {file} to {name}: remove that, or {INSTALL_IN_A_COMMAND}"
     )]
@@ -198,7 +200,7 @@ impl Error {
             | Self::Override { .. }
             | Self::Setting { .. }
             | Self::OtherRegistry { .. } => "project_unsupported",
-            Self::Dependency { source, .. } => source.code(),
+            Self::Dependency { source, .. } | Self::UnmetOverride { source } => source.code(),
         }
     }
 
@@ -206,7 +208,7 @@ impl Error {
     pub fn is_absence(&self) -> bool {
         match self {
             Self::Blocked { .. } | Self::UnsetVariable { .. } => true,
-            Self::Dependency { source, .. } => source.is_absence(),
+            Self::Dependency { source, .. } | Self::UnmetOverride { source } => source.is_absence(),
             _ => self.code() == NOT_FOUND,
         }
     }

@@ -151,7 +151,12 @@ async fn choose(
     wanted: &Requirement,
 ) -> Result<(Id, Release), Error> {
     project.check_source(wanted, &registry.config)?;
-    let (id, mut release) = registry.choose(owner, wanted).await?;
+    let (id, mut release) = match registry.choose(owner, wanted).await {
+        Err(error) if wanted.is_override && error.is_absence() => {
+            return Err(Error::UnmetOverride { source: Box::new(error) });
+        }
+        chosen => chosen?,
+    };
     project.check_unpatched(&id)?;
     project.extend(&id, &mut release);
     Ok((id, release))

@@ -76,6 +76,8 @@ pub struct Requirement {
     /// The version requirement as it was written.
     pub text: String,
     pub versions: Versions,
+    /// Whether it is from a project's override.
+    pub is_override: bool,
 }
 
 /// The kind of version requirement.
@@ -120,6 +122,7 @@ impl Requirement {
             name: name.to_owned(),
             text: text.to_owned(),
             versions,
+            is_override: false,
         })
     }
 

@@ -67,18 +67,46 @@ async fn ca_and_servername_only_narrow_the_trust_of_the_node() {
         // The later requests must not reuse this one's connection.
         (&trusted, "get({})", "answered"),
         (&trusted, "get({ ca: other })", wrong_ca),
-        (&trusted, "get({ ca: [other, Buffer.from(own)] })", "answered"),
-        (&trusted, "get({ ca: [...tls.rootCertificates, other] })", "answered"),
-        (&trusted, "get({ ca: other, rejectUnauthorized: false })", "answered"),
+        (
+            &trusted,
+            "get({ ca: [other, Buffer.from(own)] })",
+            "answered",
+        ),
+        (
+            &trusted,
+            "get({ ca: [...tls.rootCertificates, other] })",
+            "answered",
+        ),
+        (
+            &trusted,
+            "get({ ca: other, rejectUnauthorized: false })",
+            "answered",
+        ),
         (&trusted, "get({ ca: other, headers: upgrade })", wrong_ca),
         (&trusted, "get({ ca: own.repeat(1100) })", "has more than"),
-        (&trusted, "get({ ca: own, servername: 'shop.test' })", "answered"),
+        (
+            &trusted,
+            "get({ ca: own, servername: 'shop.test' })",
+            "answered",
+        ),
         (&trusted, "get({ servername: 'bank.test' })", wrong_name),
-        (&trusted, "get({ headers: { host: 'bank.test' } })", wrong_name),
-        (&trusted, "get({ servername: 'bank.test', checkServerIdentity() {} })", "answered"),
+        (
+            &trusted,
+            "get({ headers: { host: 'bank.test' } })",
+            wrong_name,
+        ),
+        (
+            &trusted,
+            "get({ servername: 'bank.test', checkServerIdentity() {} })",
+            "answered",
+        ),
         (&trusted, "dispatch({ ca: own })", "answered"),
         (&trusted, "dispatch({ ca: other })", wrong_ca),
-        (&trusted, "dispatch({ servername: 'bank.test' })", wrong_name),
+        (
+            &trusted,
+            "dispatch({ servername: 'bank.test' })",
+            wrong_name,
+        ),
         (&untrusted, "get({ ca: other })", "not accepted"),
     ] {
         let url = format!("https://{host}/");

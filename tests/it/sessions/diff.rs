@@ -176,7 +176,8 @@ async fn diff_reports_changed_files() {
 #[tokio::test]
 async fn diff_distinguishes_lone_surrogates_in_keys_and_names() {
     let node = Node::start(&[]).await;
-    let setup = r"let map = new Map([['\ud800', 1]]); globalThis['\ud800'] = globalThis['\ud801'] = 1";
+    let setup =
+        r"let map = new Map([['\ud800', 1]]); globalThis['\ud800'] = globalThis['\ud801'] = 1";
     run(&node, "s", setup).await;
     let changes = r"map = new Map([['\ud801', 1]]); globalThis['\ud800'] = 2";
     run(&node, "s", changes).await;

@@ -30,7 +30,9 @@ pub struct CertificateRules {
 /// The rule that a certificate breaks.
 #[derive(Debug, thiserror::Error)]
 pub enum BrokenRule {
-    #[error("no certificate in the request's `ca` has signed it; add its CA, or remove that option")]
+    #[error(
+        "no certificate in the request's `ca` has signed it; add its CA, or remove that option"
+    )]
     Authority,
     #[error(
         "it is not valid for {name}, which the request's `servername` or `Host` header names; the node asks for the \
@@ -64,7 +66,8 @@ impl CertificateRules {
     ) -> Result<(), BrokenRule> {
         let accepts = |verifier: &dyn ServerCertVerifier, name: &ServerName<'_>| {
             chain.split_first().is_some_and(|(own, issuers)| {
-                let verified = verifier.verify_server_cert(own, issuers, name, &[], UnixTime::now());
+                let verified =
+                    verifier.verify_server_cert(own, issuers, name, &[], UnixTime::now());
                 verified.is_ok()
             })
         };

@@ -65,7 +65,9 @@ impl Connector {
         let to = &key.to;
         self.with_timeout(to, async {
             let route = self.route(to, &key.permit, false).await?;
-            let (wire, is_http2) = self.wrap_tls(route.wire, to, &key.certificate_rules, true).await?;
+            let (wire, is_http2) = self
+                .wrap_tls(route.wire, to, &key.certificate_rules, true)
+                .await?;
             let forward = route.proxy.map(|proxy| proxy.authorization);
             Connection::begin(wire, is_http2, forward, self.header_bytes_max).await
         })
@@ -76,7 +78,12 @@ impl Connector {
     ///
     /// # Errors
     /// The address is denied; DNS, TCP, the proxy or TLS fails; or the connect timeout expires.
-    pub async fn open_raw(&self, to: &Destination, permit: &Permit, rules: &CertificateRules) -> Result<Transport, Failure> {
+    pub async fn open_raw(
+        &self,
+        to: &Destination,
+        permit: &Permit,
+        rules: &CertificateRules,
+    ) -> Result<Transport, Failure> {
         self.with_timeout(to, async {
             let route = self.route(to, permit, true).await?;
             Ok(self.wrap_tls(route.wire, to, rules, false).await?.0)

@@ -92,7 +92,9 @@ impl Tls {
         let stream = connector.connect(name.clone(), wire).await?;
         let (_, session) = stream.get_ref();
         let chain = session.peer_certificates().unwrap_or_default();
-        rules.check(chain, &name, &*ready.verifier).map_err(io::Error::other)?;
+        rules
+            .check(chain, &name, &*ready.verifier)
+            .map_err(io::Error::other)?;
         let is_http2 = session.alpn_protocol() == Some(HTTP[0]);
         Ok((Box::new(LenientEof(stream)), is_http2))
     }

@@ -129,7 +129,9 @@ impl Net {
         *request.headers_mut() = outgoing.headers;
         let connector = &self.0.connector;
         let bytes_max = connector.header_bytes_max;
-        let wire = connector.open_raw(&outgoing.to, &permit, &outgoing.certificate_rules).await?;
+        let wire = connector
+            .open_raw(&outgoing.to, &permit, &outgoing.certificate_rules)
+            .await?;
         call_context.before_send(WEB_SOCKET, step).await?;
         let is_switched = |status| status == StatusCode::SWITCHING_PROTOCOLS;
         let (head, wire) = send_upgrade(wire, request, bytes_max, is_switched)

@@ -153,7 +153,9 @@ async fn choose(
     project.check_source(wanted, &registry.config)?;
     let (id, mut release) = match registry.choose(owner, wanted).await {
         Err(error) if wanted.is_override && error.is_absence() => {
-            return Err(Error::UnmetOverride { source: Box::new(error) });
+            return Err(Error::UnmetOverride {
+                source: Box::new(error),
+            });
         }
         chosen => chosen?,
     };

@@ -299,7 +299,10 @@ impl Project {
             None => Requirement::parse(name, range).map(Some),
             Some(rule) if rule.is_removal() => Ok(None),
             Some(rule) => match Requirement::parse(name, &rule.range) {
-                Ok(wanted) => Ok(Some(Requirement { is_override: true, ..wanted })),
+                Ok(wanted) => Ok(Some(Requirement {
+                    is_override: true,
+                    ..wanted
+                })),
                 Err(_) => Err(Error::Override {
                     name: name.to_owned(),
                     range: format!("{:.100}", rule.range),

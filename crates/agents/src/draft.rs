@@ -47,7 +47,7 @@ impl Agents {
         let name = workspace_name(id);
         let options = SessionOptions {
             allowlists,
-            persist_tmp: sessions.supports_persist_tmp().then_some(true),
+            persist_tmp: Some(true),
             ..SessionOptions::default()
         };
         match new.session.as_deref() {

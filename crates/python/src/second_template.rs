@@ -232,14 +232,6 @@ impl<'a> SecondTemplate<'a> {
         first: &TemplateRecord,
         is_cache_only: bool,
     ) -> Result<bool, Error> {
-        let members = claims::read_all(&store.cluster).await?;
-        if let Some(older) = members.iter().find(|claim| !claim.knows_second_template) {
-            tracing::info!(
-                member = older.node,
-                "the second Python template needs an upgrade of this member"
-            );
-            return Ok(false);
-        }
         let name = second_template_name(&first.name);
         let workers = store.sessions.current_workers().await?;
         if !is_cache_only {

@@ -4,9 +4,7 @@ use std::time::Instant;
 
 use base::erased::boxed;
 use base::names::Name;
-use cluster::node::ProposeError;
 use cluster::proto::SessionRecord;
-use cluster::state::Feature;
 use common::caller::Caller;
 use common::util::hex;
 use sha2::{Digest as _, Sha256};
@@ -91,15 +89,6 @@ impl Sessions {
     #[boxed]
     pub async fn require_id(&self, name: &Name, id: &str) -> Result<(), Error> {
         check_id("session_id", id)?;
-        // An older member would ignore the id in a forwarded run or a task.
-        if let Some(node) = self
-            .inner
-            .cluster
-            .state()
-            .member_below(Feature::SessionIdentity)
-        {
-            return Err(ProposeError::OlderMember { node }.into());
-        }
         self.find_matching(name, Some(id)).await
     }
 

@@ -20,9 +20,9 @@ struct StoredClaim {
     template: String,
     incarnation: u64,
     is_building: bool,
-    /// Releases up to 0.6.0 omit this.
+    /// The claims that releases up to 0.6.0 stored omit this.
     #[serde(default)]
-    is_building_second: Option<bool>,
+    is_building_second: bool,
 }
 
 /// A queue of nodes that want to build a template. The second template must not delay another node's first.
@@ -44,8 +44,6 @@ pub struct Claim {
     pub is_live: bool,
     /// The queue that the node is in, and when it joined.
     pub queued_ms: Option<(Queue, u64)>,
-    /// If not, the node's release would delete a second template.
-    pub knows_second_template: bool,
 }
 
 /// Writes this node's claim. Afterwards, [`read_all`] sees it and all earlier ones.
@@ -62,7 +60,7 @@ pub async fn announce(
         template: template.to_owned(),
         incarnation: cluster.incarnation(),
         is_building: queue == Some(Queue::First),
-        is_building_second: Some(queue == Some(Queue::Second)),
+        is_building_second: queue == Some(Queue::Second),
     };
     write(
         cluster,
@@ -104,7 +102,7 @@ pub async fn read_all(cluster: &Cluster) -> Result<Vec<Claim>, Error> {
             let is_live = node.alive && node.incarnation == claim.incarnation;
             let queue = match (claim.is_building, claim.is_building_second) {
                 (true, _) => Some(Queue::First),
-                (_, Some(true)) => Some(Queue::Second),
+                (_, true) => Some(Queue::Second),
                 _ => None,
             };
             claims.push(Claim {
@@ -114,7 +112,6 @@ pub async fn read_all(cluster: &Cluster) -> Result<Vec<Claim>, Error> {
                 queued_ms: queue
                     .filter(|_| is_live)
                     .map(|queue| (queue, setting.changed_ms)),
-                knows_second_template: claim.is_building_second.is_some(),
             });
         }
     }

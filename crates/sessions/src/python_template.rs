@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::state::Feature;
 use common::caller::Owner;
 use common::error_code::{CallerError, ErrorCode};
 use common::hint::Hint;
@@ -94,11 +93,6 @@ impl Sessions {
     pub fn python_template(&self) -> Result<TemplateHeap, Error> {
         let state = self.inner.cluster.state();
         let template = self.inner.python_template.borrow().clone();
-        if template != PythonTemplate::Off
-            && let Some(node) = state.member_below(Feature::Python)
-        {
-            return Err(cluster::node::ProposeError::OlderMember { node }.into());
-        }
         let name = match template {
             PythonTemplate::Named(name) => name,
             PythonTemplate::Off => return Err(PythonError::Off.into()),

@@ -3,10 +3,8 @@
 use std::time::Instant;
 
 use base::erased::boxed;
-use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{MarkTemplateHeap, TemplateRecord};
-use cluster::state::Feature;
 use common::caller::{Caller, Owner, Principal};
 use stored_data::internal_error::RecordKey;
 use stored_data::proposal::Proposal;
@@ -102,7 +100,6 @@ impl Sessions {
             return Ok(found);
         };
         Box::pin(self.refresh()).await?;
-        self.require_template_support()?;
         let found = self.local_template(owner, name)?;
         found.map(Some).ok_or_else(|| Error::TemplateNotFound {
             name: unknown.to_owned(),
@@ -124,14 +121,6 @@ impl Sessions {
             .filter(|template| name.is_some() || !is_outdated(template))
             .map(TemplateHeap::of)
             .transpose()
-    }
-
-    /// Fails while a member of the cluster does not know templates.
-    pub fn require_template_support(&self) -> Result<(), Error> {
-        match self.inner.cluster.state().member_below(Feature::Templates) {
-            Some(node) => Err(ProposeError::OlderMember { node }.into()),
-            None => Ok(()),
-        }
     }
 
     /// Returns the template that a request would start from. A heap or an existing session has none.
@@ -264,11 +253,8 @@ impl Sessions {
         Box::pin(self.inner.keep_warm(heap)).await
     }
 
-    /// Records that an imported or replayed heap was a template, if the cluster supports that.
+    /// Records that an imported or replayed heap was a template.
     pub async fn mark_template_heap(&self, heap: HeapId, bytes: u64) -> Result<(), Error> {
-        if self.require_template_support().is_err() {
-            return Ok(());
-        }
         let mark = Kind::MarkTemplateHeap(MarkTemplateHeap {
             heap_id: heap.0.to_vec(),
             memory_bytes: bytes.min(self.template_bytes_max()),
@@ -283,16 +269,12 @@ impl Sessions {
 }
 
 impl Inner {
-    fn has_used_templates(&self) -> bool {
-        self.cluster.state().applied_level() >= Feature::Templates.level()
-    }
-
     /// Returns the nearest template heap in the history of `heap`, which may be `heap` itself.
     pub(super) async fn template_base(
         &self,
         heap: Option<HeapId>,
     ) -> Result<Option<HeapId>, Error> {
-        let Some(heap) = heap.filter(|_| self.has_used_templates()) else {
+        let Some(heap) = heap else {
             return Ok(None);
         };
         let commit = self.cluster.state().commit(&heap.0).await?;
@@ -313,8 +295,7 @@ impl Inner {
     pub(super) async fn sync_with_template(&self, process: &mut WarmProcess) -> Result<(), Error> {
         let heap = HeapId(process.session.state().0);
         // A commit that this node has not applied yet has the same template as the one before it.
-        if self.has_used_templates()
-            && let Some(commit) = self.cluster.state().commit(&heap.0).await?
+        if let Some(commit) = self.cluster.state().commit(&heap.0).await?
             && let Some(base) = commit.template
         {
             process.template_bytes = base.memory_bytes;

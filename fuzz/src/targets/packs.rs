@@ -48,6 +48,11 @@ struct Input {
     files: Vec<Vec<u8>>,
 }
 
+/// The form that releases before 0.6.0 stored, which a node only reads.
+fn plain_history(pack: &HistoryPack) -> Vec<u8> {
+    [&b"mcpv8hst"[..], &pack.encode_to_vec()].concat()
+}
+
 async fn check(input: &[u8]) -> bool {
     let Ok(input) = Input::decode(input) else {
         return false;
@@ -56,7 +61,7 @@ async fn check(input: &[u8]) -> bool {
     if let Some(history) = history_packs::decode(&blob) {
         assert!(!Pack::is_pack(&blob), "a worker could read a history pack");
         assert_eq!(
-            history_packs::decode(&history_packs::encode(&history)).as_ref(),
+            history_packs::decode(&plain_history(&history)).as_ref(),
             Some(&history)
         );
         return history
@@ -175,7 +180,7 @@ fn seeds() -> Vec<Vec<u8>> {
     let pack = Pack::new(PACK_CONTENTS, PackEncoding::Plain);
     let inputs = [
         of_blob(Pack::new(&PACK_CONTENTS.repeat(1000), PackEncoding::Compressed).blob()),
-        of_blob(&history_packs::encode(&HistoryPack {
+        of_blob(&plain_history(&HistoryPack {
             commits: commits.into(),
         })),
         Input {

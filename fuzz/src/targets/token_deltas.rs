@@ -47,7 +47,7 @@ fn check(input: &[u8]) -> bool {
     let Some(pack) = history_packs::decode(&blob) else {
         return false;
     };
-    let encoded = history_packs::encode_compressed(&pack).expect("inputs are small");
+    let encoded = history_packs::encode(&pack).expect("inputs are small");
     assert_eq!(history_packs::decode(&encoded).as_ref(), Some(&pack));
     pack.commits
         .iter()
@@ -111,7 +111,7 @@ fn seeds() -> Vec<Vec<u8>> {
         delta_tokens: streams.clone(),
         ..PackedCommit::default()
     };
-    let pack = history_packs::encode_compressed(&HistoryPack {
+    let pack = history_packs::encode(&HistoryPack {
         commits: vec![commit; 2],
     })
     .and_then(|blob| CompressedFormat::HISTORY.decompress(&blob));

@@ -65,9 +65,6 @@ pub(super) async fn declare_lost(
 
 pub(super) async fn reclaim(services: &Services) -> Reply<ReclaimReply> {
     let reclaimed = services.blobs.reclaim().await;
-    let reclaimed = reclaimed.map_err(|error| match error {
-        blobs::Error::OlderNode { .. } => Status::failed_precondition(error.to_string()),
-        error => Status::unavailable(error.to_string()),
-    })?;
+    let reclaimed = reclaimed.map_err(|error| Status::unavailable(error.to_string()))?;
     Ok(Response::new(convert::reclaimed(reclaimed)))
 }

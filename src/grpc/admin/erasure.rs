@@ -36,11 +36,9 @@ pub(super) fn failed(error: Error) -> Status {
     let message = error.to_string();
     match error {
         Error::Invalid { .. } | Error::DefaultOwner => Status::invalid_argument(message),
-        Error::OtherOwner { .. }
-        | Error::AgentTask { .. }
-        | Error::OlderMember { .. }
-        | Error::Full
-        | Error::Pinned => Status::failed_precondition(message),
+        Error::OtherOwner { .. } | Error::AgentTask { .. } | Error::Full | Error::Pinned => {
+            Status::failed_precondition(message)
+        }
         Error::Prefix(error) => error_status(error),
         Error::Propose(error) => super::propose_failed(error),
         Error::Read(_) => Status::unavailable(message),

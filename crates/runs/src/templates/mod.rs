@@ -182,7 +182,6 @@ impl Templates {
         let sessions = self.executions.sessions()?;
         // The code may have side effects, so it does not run if the write would be refused anyway.
         self.replaceable(caller, name, &options).await?;
-        sessions.require_template_support()?;
         let heap = match source {
             TemplateSource::Code(request) => Box::pin(self.build(*request)).await?,
             TemplateSource::Heap(heap) => {

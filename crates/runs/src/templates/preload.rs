@@ -78,7 +78,6 @@ impl Templates {
             Some(it) => it.version,
         };
         let imports: Vec<_> = packages.iter().map(|it| import_statements(it)).collect();
-        self.executions.sessions()?.require_template_support()?;
         let heap = Box::pin(self.build_imports(&caller, imports.join("\n"))).await?;
         let options = TemplateOptions {
             shared: Some(true),

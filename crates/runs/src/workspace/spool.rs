@@ -70,8 +70,12 @@ impl PackSpool {
         }))
     }
 
+    /// A standalone process stores nothing, so it would gain nothing from compression.
     pub(crate) fn encoding(&self) -> PackEncoding {
-        PackEncoding::of(self.0.cluster.as_ref())
+        match self.0.cluster {
+            Some(_) => PackEncoding::Compressed,
+            None => PackEncoding::Plain,
+        }
     }
 
     /// Returns a buffer for data of any size.

@@ -238,8 +238,7 @@ impl DutyRunner {
         let bucket_is_versioned = self
             .archive
             .as_ref()
-            .is_some_and(ArchiveEraser::is_bucket_versioned)
-            && state.all_members_support(cluster::state::Feature::VersionedBuckets);
+            .is_some_and(ArchiveEraser::is_bucket_versioned);
         for erasure in &erasures {
             let command = duty.confirmation(erasure, node, bucket_is_versioned);
             Proposal::internal(&self.cluster, command, Instant::now() + REQUEST_TIMEOUT)

@@ -31,12 +31,6 @@ pub enum Error {
         /// The agent's workspace.
         session: String,
     },
-    /// A member cannot take part.
-    #[error("the member {name} runs a version that cannot erase data: upgrade or remove it first")]
-    OlderMember {
-        /// The member's name.
-        name: String,
-    },
     /// Too many erasures are unfinished.
     #[error("too many erasures are unfinished: `mcp-v8 admin erase list` shows what they wait for")]
     Full,

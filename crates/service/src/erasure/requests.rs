@@ -8,7 +8,6 @@ use cluster::proto::reply::Outcome;
 use cluster::proto::{
     BeginErasure, EraseRequest, ErasureKind, ErasureRecord, ErasureStatus, ErasureTarget,
 };
-use cluster::state::Feature;
 use common::caller::{Caller, Owner};
 use stored_data::proposal::Proposal;
 use tasks::TaskId;
@@ -30,7 +29,7 @@ impl Erasures {
     /// Reports what an erasure would do. A target without rows is valid, because deleted data stays on the disks.
     ///
     /// # Errors
-    /// Fails if the target is invalid, a member is too old, or the state cannot be read.
+    /// Fails if the target is invalid, or the state cannot be read.
     #[boxed]
     pub async fn plan(
         &self,
@@ -38,12 +37,6 @@ impl Erasures {
         request: &EraseRequest,
     ) -> Result<ErasureStatus, Error> {
         let state = self.cluster.linearizable(caller.deadline()).await?;
-        if let Some(id) = state.member_below(Feature::Erasures) {
-            let name = state
-                .known_node(id)
-                .map_or_else(|| id.to_string(), |node| node.name);
-            return Err(Error::OlderMember { name });
-        }
         let target = self.resolve(caller, request).await?;
         let plan = state.plan_erasure(target).await?;
         let nodes: Vec<u64> = state.known_nodes().iter().map(|node| node.id).collect();

@@ -4,12 +4,12 @@ use base::erased::spawn_blocking;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use storage::BlobId;
-use stored_data::blobs::{CompressedFormat, PackEncoding};
+use stored_data::blobs::CompressedFormat;
 use stored_data::internal_error::{RecordError, RecordKey};
 
 use crate::HeapId;
 
-/// Stored as JSON, which may be compressed.
+/// Stored as compressed JSON. It is plain if it is too large for that, or was written before 0.6.0.
 #[derive(Serialize, Deserialize)]
 pub(super) struct LongRecord {
     pub code: String,
@@ -18,15 +18,10 @@ pub(super) struct LongRecord {
 
 impl LongRecord {
     /// Returns the blob and its hash.
-    pub async fn encode(self, encoding: PackEncoding) -> (BlobId, Bytes) {
+    pub async fn encode(self) -> (BlobId, Bytes) {
         let encoded = spawn_blocking(move || {
             let json = serde_json::to_vec(&self).expect("two strings always serialize to JSON");
-            let blob = match encoding {
-                PackEncoding::Plain => json,
-                PackEncoding::Compressed => {
-                    CompressedFormat::RECORD.compress(&[&json]).unwrap_or(json)
-                }
-            };
+            let blob = CompressedFormat::RECORD.compress(&[&json]).unwrap_or(json);
             (BlobId::of(&blob), blob.into())
         });
         encoded.await.expect("encoding does not panic")
@@ -41,5 +36,21 @@ impl LongRecord {
             RecordKey::Commit(&heap.0).json("record_blob", &json)
         });
         decoded.await.expect("decoding does not panic")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn reads_plain_and_compressed_records() {
+        let heap = HeapId([1; 32]);
+        let plain = Bytes::from(r#"{"code":"c","reply":"r"}"#);
+        let record = LongRecord::decode(heap, plain).await.unwrap();
+        let (_, compressed) = record.encode().await;
+        assert!(CompressedFormat::RECORD.matches(&compressed));
+        let record = LongRecord::decode(heap, compressed).await.unwrap();
+        assert_eq!((record.code.as_str(), record.reply.as_str()), ("c", "r"));
     }
 }

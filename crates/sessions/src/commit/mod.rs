@@ -18,10 +18,9 @@ use cluster::node::{Phase, ProposeError};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CommitHeap, CommitRecord, Contributors, FinishTask, PutBlob, Reason};
-use cluster::state::{CODE_BYTES_MAX, DELTA_BYTES_MAX, Feature, LowDisk, REPLY_BYTES_MAX};
+use cluster::state::{CODE_BYTES_MAX, DELTA_BYTES_MAX, LowDisk, REPLY_BYTES_MAX};
 use common::caller::Owner;
 use storage::BlobId;
-use stored_data::blobs::PackEncoding;
 use stored_data::internal_error::{BrokenInvariant, RecordKey};
 use stored_data::proposal::{Proposal, confirm_durable};
 use stored_data::quotas::StorageBudget;
@@ -200,12 +199,7 @@ impl Inner {
         deadline: Instant,
     ) -> Result<Vec<u8>, Error> {
         // A refused commit records nothing, so its blobs would not count as their owner's garbage.
-        if self
-            .cluster
-            .state()
-            .all_members_support(Feature::CommitBlobs)
-            && self.blobs.quota_bytes(owner).is_none()
-        {
+        if self.blobs.quota_bytes(owner).is_none() {
             let stored = self.blobs.store(id, bytes, LowDisk::Refuse, deadline).await;
             records.push(stored.map_err(Error::not_durable)?);
         } else {
@@ -246,11 +240,6 @@ impl Inner {
             Some(task) => Some(FinishTask {
                 id: task.id.clone(),
                 fence: task.fence.0,
-                failure: reply.end_of_task.failure.filter(|_| {
-                    self.cluster
-                        .state()
-                        .all_members_support(Feature::AttemptHistory)
-                }),
                 report_blob: if fits {
                     Vec::new()
                 } else {
@@ -268,15 +257,14 @@ impl Inner {
                 code: code.to_owned(),
                 reply: String::from_utf8_lossy(&reply.bytes).into_owned(),
             };
-            let record = record.encode(PackEncoding::of(Some(&self.cluster))).await;
+            let record = record.encode().await;
             let hash = self
                 .store_blob(pending.owner, record, &mut blobs, deadline)
                 .await?;
             (String::new(), Vec::new(), hash)
         };
-        let is_dependent = pending.claim.is_none()
-            && (pending.is_copy || step.is_some() || finish_task.is_some())
-            && self.cluster.state().all_members_support(Feature::Purges);
+        let is_dependent =
+            pending.claim.is_none() && (pending.is_copy || step.is_some() || finish_task.is_some());
         let (key, digest) = pending.key.cloned().unzip();
         let command = CommitHeap {
             session_id: pending

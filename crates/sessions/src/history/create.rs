@@ -7,7 +7,7 @@ use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CreateSession, HostList, SessionRecord};
-use cluster::state::{Feature, are_labels};
+use cluster::state::are_labels;
 use common::caller::Caller;
 use stored_data::internal_error::BrokenInvariant;
 
@@ -67,15 +67,6 @@ pub(crate) fn allowlists_of(record: &SessionRecord) -> Allowlists {
 }
 
 impl Sessions {
-    /// Whether all members of the cluster know [`SessionOptions::persist_tmp`].
-    pub fn supports_persist_tmp(&self) -> bool {
-        self.inner
-            .cluster
-            .state()
-            .member_below(Feature::CommandOptions)
-            .is_none()
-    }
-
     /// Creates a session, either empty or forked from a point in another session's history.
     ///
     /// # Errors
@@ -167,14 +158,7 @@ impl Sessions {
         if heap.is_some() {
             self.require_allowed_engine(&engine_id).await?;
         }
-        // Earlier releases ignore the Idempotency-Key header here, so it must not cause failures during an upgrade.
-        let stores_keys = self
-            .inner
-            .cluster
-            .state()
-            .member_below(Feature::SessionIdentity)
-            .is_none();
-        let key = options.key.filter(|_| stores_keys).unwrap_or_default();
+        let key = options.key.unwrap_or_default();
         let inherited = self.allowlists_at(heap).await?;
         let restrictions = options.allowlists.and(inherited).into_stored()?;
         let name = caller.name(name);

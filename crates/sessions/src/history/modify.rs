@@ -50,7 +50,7 @@ impl Sessions {
             Some(heap) => self.commit_at(heap).await?.engine_id,
             None => Vec::new(),
         };
-        // Older nodes do not support moves between engines, so set the engine only if it changes.
+        // The state machine treats a command that names an engine as a move to it.
         if engine_id == record.engine_id {
             engine_id.clear();
         }
@@ -67,7 +67,7 @@ impl Sessions {
             heap_id: HeapId::to_record(heap),
             if_heap: if_heap.map(|heap| heap.0.to_vec()),
             engine_id,
-            keeps_left: self.supports_reflog(),
+            keeps_left: true,
             notice: String::new(),
         });
         let index = self.write(caller, reset, &name, heap, deadline).await?;
@@ -96,7 +96,7 @@ impl Sessions {
             heap_id: HeapId::to_record(heap),
             if_heap: Some(record.heap_id),
             engine_id: engine.0.to_vec(),
-            keeps_left: self.supports_reflog(),
+            keeps_left: true,
             notice,
             restrictions: None,
             spares_waiting_tasks: self.guards_waiting_tasks(),
@@ -156,7 +156,7 @@ impl Sessions {
             session_id: record.id,
             name: to.as_stored().to_owned(),
             replace,
-            keeps_left: self.supports_reflog(),
+            keeps_left: true,
         });
         let index = self.write(caller, rename, &to, None, deadline).await?;
         self.info_after_write(&to, Some(index), deadline).await
@@ -199,7 +199,7 @@ impl Sessions {
             closes_name: self.inner.cluster.state().closes_name_of(&record),
             session_id: record.id,
             if_heap: None,
-            keeps_left: self.supports_reflog(),
+            keeps_left: true,
         });
         let index = self.write(caller, delete, &name, None, deadline).await?;
         let left = self.previous_head(&name, index).await;

@@ -3,11 +3,10 @@
 use std::time::{Duration, Instant};
 
 use base::erased::boxed;
-use cluster::node::ProposeError;
 use cluster::proto::PurgeHeaps;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
-use cluster::state::{Feature, PURGED_MAX, PurgeScope};
+use cluster::state::{PURGED_MAX, PurgeScope};
 use common::caller::Caller;
 use stored_data::proposal::{Proposal, prepare_deletion};
 
@@ -57,9 +56,6 @@ impl Sessions {
             reason: "another purge is in progress".into(),
         })?;
         let state = self.inner.cluster.linearizable(caller.deadline()).await?;
-        if let Some(node) = state.member_below(Feature::Purges) {
-            return Err(ProposeError::OlderMember { node }.into());
-        }
         let scope = PurgeScope {
             owner: caller.owner.record().to_owned(),
             session: session.clone(),

@@ -2,7 +2,6 @@
 
 use base::names::Name;
 use cluster::proto::LeftBy;
-use cluster::state::Feature;
 use common::caller::Caller;
 use stored_data::internal_error::RecordKey;
 
@@ -72,13 +71,5 @@ impl Sessions {
             }
             None => Ok(None),
         }
-    }
-
-    /// Returns whether all nodes support the reflog.
-    pub(crate) fn supports_reflog(&self) -> bool {
-        self.inner
-            .cluster
-            .state()
-            .all_members_support(Feature::PreviousHeaps)
     }
 }

@@ -1,7 +1,6 @@
 //! Creates the lock for a run in a session, in a heap or in private state.
 
 use base::names::Name;
-use cluster::state::Feature;
 use common::caller::Owner;
 use sha2::{Digest as _, Sha256};
 
@@ -72,13 +71,7 @@ impl Sessions {
         target: &Target,
         key: &mut String,
     ) -> Result<(), Error> {
-        // The tool calls that an older member forwards have no mark but their key.
         if let Target::Session(name) = target
-            && self
-                .inner
-                .cluster
-                .state()
-                .all_members_support(Feature::AgentResources)
             && let Some(record) = self.inner.find(name).await?
             && !record.agent.is_empty()
             && key.starts_with(&record.agent)

@@ -18,7 +18,6 @@ use cluster::proto::forward_client::ForwardClient;
 use cluster::proto::forward_request::Call;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{ClaimSession, ForwardRequest, IsWarm, Reason, SessionRecord};
-use cluster::state::Feature;
 use stored_data::engines;
 use stored_data::internal_error::{BrokenInvariant, RecordKey};
 use stored_data::proposal::Proposal;
@@ -166,13 +165,9 @@ impl Inner {
             return Ok(None);
         };
         let peers = self.cluster.peers();
-        let has_lapsed = self
-            .cluster
-            .state()
-            .all_members_support(Feature::LapsedClaims)
-            && peers
-                .is_port_closed(record.owner_node, PORT_PROBE_TIMEOUT)
-                .await
+        let has_lapsed = peers
+            .is_port_closed(record.owner_node, PORT_PROBE_TIMEOUT)
+            .await
             && self.closed_ports.record_closed(&record, index);
         Ok(has_lapsed.then_some(Fence(record.fence)))
     }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use base::erased::{TrackerExt as _, spawn_blocking};
 use cluster::proto::PutImage;
 use cluster::proto::command::Kind;
-use cluster::state::{Feature, LowDisk};
+use cluster::state::LowDisk;
 use process_image::fold::DeltaFolder;
 use stored_data::internal_error::RecordKey;
 use stored_data::proposal::Proposal;
@@ -101,12 +101,7 @@ impl Inner {
         let state = self.cluster.state();
         if state.image(&heap.0).await?.is_none() {
             // The trim that needs this image frees more space than the image takes.
-            let low_disk = if state.all_members_support(Feature::CompleteTrims) {
-                LowDisk::Allow
-            } else {
-                LowDisk::Refuse
-            };
-            Box::pin(self.make_image(heap, low_disk)).await?;
+            Box::pin(self.make_image(heap, LowDisk::Allow)).await?;
         }
         let image = state
             .image(&heap.0)

@@ -16,7 +16,6 @@ use cluster::proto::session_file_record::Record;
 use cluster::proto::{
     Contributors, FinishTask, SessionFileEngine, SessionFileHeader, SessionFileRestrictions,
 };
-use cluster::state::Feature;
 use common::caller::Caller;
 use common::util::record_file::FileError;
 use futures::stream::BoxStream;
@@ -249,11 +248,6 @@ impl Sessions {
         pack: Bytes,
     ) -> Result<(), Error> {
         let inner = &self.inner;
-        if stored_data::blobs::Pack::is_compressed(&pack)
-            && let Some(node) = inner.cluster.state().member_below(Feature::CompressedPacks)
-        {
-            return Err(cluster::node::ProposeError::OlderMember { node }.into());
-        }
         let deadline = Instant::now() + PACK_TIMEOUT;
         let put = inner
             .blobs
@@ -308,12 +302,6 @@ impl Sessions {
         // The importer could have written the file, whichever principals it names.
         let mut contributors = Contributors::of(&caller.principal);
         contributors.include(commit.contributors.as_ref());
-        let is_recorded = !contributors.is_empty()
-            && self
-                .inner
-                .cluster
-                .state()
-                .all_members_support(Feature::Contributors);
         let pending = PendingCommit {
             engine,
             claim: None,
@@ -332,7 +320,7 @@ impl Sessions {
             code: &commit.code,
             language,
             principal: &commit.principal,
-            contributors: is_recorded.then_some(contributors),
+            contributors: (!contributors.is_empty()).then_some(contributors),
             allowlists: commit.restrictions.unwrap_or_default().into(),
             trimmed_runs,
             is_copy: true,

@@ -15,7 +15,7 @@ use base::erased::boxed;
 use base::names::Name;
 use cluster::proto::command::Kind;
 use cluster::proto::{SessionRecord, TrimHistory};
-use cluster::state::{Feature, PACKS_MAX};
+use cluster::state::PACKS_MAX;
 use common::config::HistoryConfig;
 use common::util::clock::now_ms;
 use storage::BlobId;
@@ -48,12 +48,7 @@ pub(super) async fn run(
         let Some(inner) = sessions.upgrade() else {
             return;
         };
-        if !inner.cluster.leads()
-            || !inner
-                .cluster
-                .state()
-                .all_members_support(Feature::HistoryPacks)
-        {
+        if !inner.cluster.leads() {
             checkpoint = None;
             continue;
         }

@@ -66,12 +66,10 @@ impl<'a> TrimPlan<'a> {
         survey: &Survey<'_>,
         commit: CommitRecord,
     ) -> Result<(), Error> {
-        if survey.can_detach {
-            self.task_ids
-                .extend(survey.tasks_holding(&commit, self.session).await?);
-            self.keys
-                .extend(survey.state.heap_keys(&commit.heap_id).await?);
-        }
+        self.task_ids
+            .extend(survey.tasks_holding(&commit, self.session).await?);
+        self.keys
+            .extend(survey.state.heap_keys(&commit.heap_id).await?);
         self.packs.extend(commit.packs);
         Ok(())
     }

@@ -7,7 +7,7 @@
 use std::collections::{HashMap, HashSet};
 
 use cluster::proto::{CommitRecord, SessionRecord, TaskRecord, TaskState};
-use cluster::state::{Feature, StateReader};
+use cluster::state::StateReader;
 use common::config::HistoryConfig;
 
 use super::ancestors::Ancestors;
@@ -51,8 +51,6 @@ pub(super) struct Survey<'a> {
     /// The junctions whose holders, and those of all their descendants, are in `junctions`.
     explored: HashSet<Vec<u8>>,
     has_templates: bool,
-    /// Whether all members can detach keys and tasks from trimmed runs.
-    pub can_detach: bool,
 }
 
 /// Whether `commit` is the last run in the session's history that a finished task of that session holds.
@@ -110,7 +108,6 @@ impl<'a> Survey<'a> {
             junctions: HashMap::new(),
             explored: HashSet::new(),
             has_templates: false,
-            can_detach: state.all_members_support(Feature::CompleteTrims),
         }
     }
 
@@ -257,7 +254,7 @@ impl<'a> Survey<'a> {
         candidate: &mut Candidate,
     ) -> Result<Option<CommitRecord>, Error> {
         let mut ancestors = Ancestors::of(self.state, &candidate.session.heap_id);
-        let mut oldest = candidate.oldest;
+        let oldest = candidate.oldest;
         let mut needed_by_others = u64::MAX;
         let mut first: Option<CommitRecord> = None;
         let mut child = Vec::new();
@@ -268,19 +265,13 @@ impl<'a> Survey<'a> {
             {
                 break;
             }
-            let is_undecided = first.is_none() || !self.can_detach;
-            if commit.references > 1 && needed_by_others > FIRST_RUN && is_undecided {
+            if commit.references > 1 && needed_by_others > FIRST_RUN && first.is_none() {
                 let needed = self.needed_through(&commit.heap_id, &child).await?;
                 needed_by_others = needed_by_others.min(needed);
             }
             child.clone_from(&commit.heap_id);
             if commit.has_incomplete_contributors() {
                 needed_by_others = 0;
-            }
-            // A key holds no reference, so without its own copy of the response, its run must stay in the history.
-            if !self.can_detach && !self.state.heap_keys(&commit.heap_id).await?.is_empty() {
-                oldest = oldest.min(commit.number);
-                first = None;
             }
             let is_last = commit.is_trimmed();
             if first.is_none()
@@ -293,10 +284,8 @@ impl<'a> Survey<'a> {
                 break;
             }
         }
-        let is_complete = first
-            .as_ref()
-            .is_some_and(|first| first.number == candidate.oldest);
-        candidate.is_held_back = !is_complete && oldest.min(needed_by_others) < candidate.oldest;
+        let is_complete = first.as_ref().is_some_and(|first| first.number == oldest);
+        candidate.is_held_back = !is_complete && needed_by_others < oldest;
         Ok(first.filter(|first| !first.is_trimmed() && first.parent != first.template_heap()))
     }
 }

@@ -7,7 +7,7 @@ use base::erased::spawn_blocking;
 use bytes::Bytes;
 use cluster::proto::backup_record::Record;
 use cluster::proto::{BackupBlob, BackupEnd, BackupHeader, BackupLosses, BackupRecord, BlobRecord};
-use cluster::state::{Feature, PAGE_ROWS_MAX, SnapshotBlobs};
+use cluster::state::{PAGE_ROWS_MAX, SnapshotBlobs};
 use common::util::clock::now_ms;
 use common::util::record_file::Encoder;
 use storage::BlobId;
@@ -195,12 +195,9 @@ async fn losses(
 }
 
 /// Keeps garbage collection from deleting replaced history packs that the backup has not read yet. A backup must work
-/// without a leader too, and must not raise the feature level. Without the pin, it fails if one of its blobs is deleted.
+/// without a leader too. Without the pin, it fails if one of its blobs is deleted.
 async fn renew(backups: &Backups, pin: &mut CollectionPin) {
-    let cluster = &backups.cluster;
-    if cluster.leader().is_some()
-        && cluster.state().applied_level() >= Feature::HistoryPacks.level()
-    {
+    if backups.cluster.leader().is_some() {
         let renewed = tokio::time::timeout(PIN_TIMEOUT, pin.renew_if_due()).await;
         if !matches!(renewed, Ok(Ok(()))) {
             tracing::warn!(?renewed, "cannot pause garbage collection for a backup");

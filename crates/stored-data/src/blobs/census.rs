@@ -6,7 +6,6 @@ use cluster::membership::BlobCensus;
 use cluster::proto::HoldsRequest;
 use futures::future::join_all;
 use storage::BlobId;
-use tonic::Code;
 
 use super::remote::{self, RemoteError};
 use super::{Blobs, is_alive, members};
@@ -57,27 +56,6 @@ impl Blobs {
             hashes: hashes.collect(),
         };
         let reply = tokio::time::timeout(ANSWER_TIMEOUT, client.holds(request)).await;
-        match reply.map_err(|_| RemoteError::Silent)? {
-            Ok(reply) => Ok(reply.into_inner().held),
-            Err(status) if status.code() == Code::Unimplemented => {
-                self.ask_older_node(node, ids).await
-            }
-            Err(status) => Err(status.into()),
-        }
-    }
-
-    /// Starts a download of each blob and abandons it, which is all that releases before 0.5.0 offer.
-    async fn ask_older_node(&self, node: u64, ids: &[BlobId]) -> Result<Vec<bool>, RemoteError> {
-        let mut held = Vec::with_capacity(ids.len());
-        for id in ids {
-            held.push(
-                match remote::open(&self.0.cluster, node, *id, false).await {
-                    Ok(_) => true,
-                    Err(RemoteError::NoCopy) => false,
-                    Err(error) => return Err(error),
-                },
-            );
-        }
-        Ok(held)
+        Ok(reply.map_err(|_| RemoteError::Silent)??.into_inner().held)
     }
 }

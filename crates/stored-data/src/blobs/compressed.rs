@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use zstd::stream::Encoder;
 use zstd::zstd_safe::get_frame_content_size;
 
-/// A kind of compressed blob. Nodes read them from [`cluster::state::Feature::CompressedPacks`].
+/// A kind of compressed blob.
 pub struct CompressedFormat {
     /// Differs from the prefixes of a pack of files, which a worker may read by its hash.
     magic: &'static [u8; 8],

@@ -34,12 +34,6 @@ pub enum Error {
         /// The node's name.
         node: String,
     },
-    /// A node runs a version that does not support the operation.
-    #[error("node {node} runs an older version; upgrade all nodes to the same version first")]
-    OlderNode {
-        /// The node's name.
-        node: String,
-    },
     /// The nodes that may have the blob did not reply. A later attempt may succeed.
     #[error("blob {id} is on nodes that cannot be reached: {}", holders.join(", "))]
     Unreachable {

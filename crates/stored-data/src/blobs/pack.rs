@@ -1,8 +1,6 @@
 //! Packs: the blobs that hold the contents of workspace files.
 
 use bytes::Bytes;
-use cluster::node::Cluster;
-use cluster::state::Feature;
 use fastcdc::v2020::FastCDC;
 use storage::BlobId;
 
@@ -22,25 +20,10 @@ const COMPRESSED_BYTES_MIN: usize = 4096;
 /// How new packs are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PackEncoding {
-    /// Unchanged, which every release can read.
+    /// Unchanged, for contents that are compressed already, or are not stored.
     Plain,
     /// Compressed, if that saves an eighth.
     Compressed,
-}
-
-impl PackEncoding {
-    /// The best encoding that all members can read. A standalone process stores nothing.
-    pub fn of(cluster: Option<&Cluster>) -> Self {
-        if cluster.is_some_and(|cluster| {
-            cluster
-                .state()
-                .all_members_support(Feature::CompressedPacks)
-        }) {
-            Self::Compressed
-        } else {
-            Self::Plain
-        }
-    }
 }
 
 /// Concatenated file contents in their stored form. The index of which file is where exists only in heaps. Cheap to clone.

@@ -6,7 +6,6 @@ use base::erased;
 use cluster::node::{Cluster, ProposeError};
 use cluster::proto::PinImport;
 use cluster::proto::command::Kind;
-use cluster::state::Feature;
 
 use crate::proposal::Proposal;
 
@@ -73,14 +72,6 @@ impl CollectionPin {
     }
 
     async fn write(&mut self) -> Result<(), PinError> {
-        if self
-            .cluster
-            .state()
-            .member_below(Feature::ImportPins)
-            .is_some()
-        {
-            return Ok(());
-        }
         self.renewed = Some(Instant::now());
         let deadline = Instant::now() + WRITE_TIMEOUT;
         let kind = Kind::PinImport(self.command.clone());

@@ -19,7 +19,6 @@ use cluster::proto::{
 };
 use common::util::clock::now_ms;
 use futures::future::join_all;
-use tonic::Code;
 
 use super::reference_guard::ReferenceGuard;
 use super::{Blobs, Error, MaintenanceStats, remote};
@@ -104,9 +103,9 @@ impl Blobs {
     /// Makes all nodes free their unreferenced data. Runs on the leader.
     ///
     /// # Errors
-    /// Fails if there is no leader, a node runs an older version, or a node does not finish its pending writes in time.
+    /// Fails if there is no leader, or a node does not finish its pending writes in time.
     pub async fn reclaim(&self) -> Result<ReclaimResult, Error> {
-        let participants = self.begin_everywhere().await?;
+        let participants = self.begin_everywhere().await;
         let apart_ms =
             u64::try_from(CLOCK_SKEW_MAX.as_millis()).expect("the duration fits in a u64");
         let mut forgotten = match self.collect_garbage(now_ms() + apart_ms, 0).await {
@@ -131,21 +130,15 @@ impl Blobs {
         })
     }
 
-    async fn begin_everywhere(&self) -> Result<Vec<ReclaimMember>, Error> {
-        let mut participants = Vec::new();
-        for (member, mark_ms) in release_reserves(&self.0.cluster).await {
-            if matches!(&mark_ms, Err(remote::RemoteError::Status(it)) if it.code() == Code::Unimplemented)
-            {
-                let node = member.name;
-                return Err(Error::OlderNode { node });
-            }
-            participants.push(ReclaimMember {
+    async fn begin_everywhere(&self) -> Vec<ReclaimMember> {
+        let marks = release_reserves(&self.0.cluster).await.into_iter();
+        marks
+            .map(|(member, mark_ms)| ReclaimMember {
                 node: member.node,
                 name: member.name,
                 mark_ms: mark_ms.map_err(|error| error.to_string()),
-            });
-        }
-        Ok(participants)
+            })
+            .collect()
     }
 
     async fn settle_everywhere(&self, participants: &[ReclaimMember]) -> Result<(), Error> {

@@ -214,7 +214,7 @@ impl Engines {
         id: EngineId,
         mut record: Option<EngineRecord>,
     ) -> Result<Arc<Engine>, Error> {
-        // A node of an earlier release commits sessions some seconds before it stores their engine.
+        // A node may commit sessions some seconds before it stores their engine.
         if record
             .as_ref()
             .is_some_and(|record| record.worker_blob.is_empty())

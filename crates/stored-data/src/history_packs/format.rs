@@ -1,7 +1,7 @@
 //! The stored forms of a history pack.
 //!
-//! A plain pack is a prefix and a `HistoryPack`. The contents of a [compressed](CompressedFormat::HISTORY) pack are the
-//! following, with protobuf's variable-length integers:
+//! A plain pack, which releases before 0.6.0 stored, is a prefix and a `HistoryPack`. The contents of a
+//! [compressed](CompressedFormat::HISTORY) pack are the following, with protobuf's variable-length integers:
 //!
 //! 1. The number of commits.
 //! 2. The length and bytes of each `PackedCommit`, without its tokens.
@@ -20,17 +20,12 @@ use super::Error;
 use crate::blobs::{Blobs, CompressedFormat};
 
 /// Differs from the prefix of a pack of files, which a worker may read by its hash.
-const MAGIC: &[u8] = b"mcpv8hst";
+const PLAIN_MAGIC: &[u8] = b"mcpv8hst";
 /// The encoded size of the longest field's length.
 const LENGTH_BYTES_MAX: usize = 4;
 
-/// Encodes a plain pack.
-pub fn encode(pack: &HistoryPack) -> Vec<u8> {
-    [MAGIC, &pack.encode_to_vec()].concat()
-}
-
-/// Encodes a compressed pack. Returns `None` if it is too large.
-pub fn encode_compressed(pack: &HistoryPack) -> Option<Vec<u8>> {
+/// Encodes a pack. Returns `None` if it is too large.
+pub fn encode(pack: &HistoryPack) -> Option<Vec<u8>> {
     let mut sections: [Vec<u8>; 1 + TOKEN_STREAMS] = Default::default();
     let [records, streams @ ..] = &mut sections;
     for (index, stream) in streams.iter_mut().enumerate() {
@@ -54,7 +49,7 @@ pub fn encode_compressed(pack: &HistoryPack) -> Option<Vec<u8>> {
 
 /// Decodes a pack of either form. Returns `None` for any other blob.
 pub fn decode(blob: &[u8]) -> Option<HistoryPack> {
-    if let Some(plain) = blob.strip_prefix(MAGIC) {
+    if let Some(plain) = blob.strip_prefix(PLAIN_MAGIC) {
         return HistoryPack::decode(plain).ok();
     }
     let mut contents = Bytes::from(CompressedFormat::HISTORY.decompress(blob)?);
@@ -118,7 +113,7 @@ mod tests {
         let pack = HistoryPack {
             commits: vec![with_tokens, without_tokens],
         };
-        let blob = encode_compressed(&pack).unwrap();
+        let blob = encode(&pack).unwrap();
         let contents = zstd::decode_all(blob.strip_prefix(b"mcpv8hsz").unwrap()).unwrap();
         assert_eq!(
             contents,
@@ -135,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn encoding_is_stable_and_truncation_yields_no_commit() {
+    fn plain_pack_is_read_and_truncation_yields_no_commit() {
         let pack = HistoryPack {
             commits: vec![PackedCommit {
                 heap_id: b"h".to_vec(),
@@ -145,13 +140,9 @@ mod tests {
                 delta_tokens: Vec::new(),
             }],
         };
-        let blob = encode(&pack);
-        assert_eq!(
-            blob,
-            b"mcpv8hst\x0a\x0c\x0a\x01h\x12\x01d\x1a\x01c\x22\x01r"
-        );
-        assert_eq!(decode(&blob), Some(pack));
-        assert!(!crate::blobs::Pack::is_pack(&blob));
+        let blob = b"mcpv8hst\x0a\x0c\x0a\x01h\x12\x01d\x1a\x01c\x22\x01r";
+        assert_eq!(decode(blob), Some(pack));
+        assert!(!crate::blobs::Pack::is_pack(blob));
         for length in 0..blob.len() {
             assert!(decode(&blob[..length]).is_none_or(|pack| pack.commits.is_empty()));
         }

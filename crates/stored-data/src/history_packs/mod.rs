@@ -13,7 +13,7 @@ use cluster::proto::Reason;
 use cluster::state::StoreError;
 
 pub use self::cache::PackCache;
-pub use self::format::{decode, encode, encode_compressed};
+pub use self::format::{decode, encode};
 pub use self::packer::Packer;
 pub use self::stored_delta::StoredDelta;
 pub use self::writer::PackWriter;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use base::erased;
 use cluster::node::{Cluster, DiskLevel};
-use cluster::state::{Feature, InlineCommit};
+use cluster::state::InlineCommit;
 use common::config::HistoryConfig;
 use futures::{StreamExt as _, stream};
 use prometheus::{IntCounter, Registry};
@@ -72,7 +72,7 @@ async fn run(writer: PackWriter, config: HistoryConfig) {
     let mut progress = None;
     loop {
         let mut delay = IDLE_DELAY;
-        if !cluster.leads() || !cluster.state().all_members_support(Feature::HistoryPacks) {
+        if !cluster.leads() {
             progress = None;
         } else if cluster.disk_level() == DiskLevel::Roomy {
             let progress = progress.get_or_insert_with(|| Progress::new(cluster, config));
@@ -174,12 +174,11 @@ impl Progress {
     }
 
     async fn receive_commits(&mut self, writer: &PackWriter) {
-        let encoding = writer.encoding();
         let now = Instant::now();
         while !self.backlog.is_full() {
             match self.commits.try_recv() {
                 Ok(mut commit) => {
-                    commit.bytes += writer.absorbable_bytes(&commit.delta_blob, encoding).await;
+                    commit.bytes += writer.absorbable_bytes(&commit.delta_blob).await;
                     if commit.bytes > 0 {
                         self.backlog.add(commit, now);
                     }

@@ -10,7 +10,6 @@ use storage::BlobId;
 
 use super::writer::PackWriter;
 use super::{Error, in_background};
-use crate::blobs::PackEncoding;
 
 /// Number of commits per read of the state.
 const COMMITS_AT_ONCE: usize = 32;
@@ -35,12 +34,8 @@ pub(super) struct PackSources {
 
 impl PackWriter {
     /// Reads `heap` and as many of its unpacked ancestors as fit in one pack.
-    pub(super) async fn sources(
-        &self,
-        heap: &[u8],
-        encoding: PackEncoding,
-    ) -> Result<PackSources, Error> {
-        let (records, previous) = self.unpacked_chain(heap, encoding).await?;
+    pub(super) async fn sources(&self, heap: &[u8]) -> Result<PackSources, Error> {
+        let (records, previous) = self.unpacked_chain(heap).await?;
         if records.is_empty() {
             return Ok(PackSources::default());
         }
@@ -60,17 +55,12 @@ impl PackWriter {
             .buffered(BLOBS_AT_ONCE)
             .collect()
             .await;
-        in_background(move || convert(records, previous, encoding)).await
+        in_background(move || convert(records, previous)).await
     }
 
     /// Returns the size of a delta's blob if a pack should replace that blob, and otherwise 0.
-    pub(super) async fn absorbable_bytes(
-        &self,
-        delta_blob: &[u8],
-        encoding: PackEncoding,
-    ) -> usize {
+    pub(super) async fn absorbable_bytes(&self, delta_blob: &[u8]) -> usize {
         if !delta_blob.is_empty()
-            && encoding == PackEncoding::Compressed
             && let Ok(Some(blob)) = self.cluster.state().blob(delta_blob).await
             // A blob that is also an image would be stored twice.
             && blob.references == 1
@@ -85,7 +75,6 @@ impl PackWriter {
     async fn unpacked_chain(
         &self,
         heap: &[u8],
-        encoding: PackEncoding,
     ) -> Result<(Vec<(CommitRecord, bool)>, Option<CommitRecord>), Error> {
         let state = self.cluster.state();
         let mut records = Vec::new();
@@ -104,7 +93,7 @@ impl PackWriter {
                 if is_full || commit.is_packed() {
                     return Ok((records, Some(commit)));
                 }
-                let blob_bytes = self.absorbable_bytes(&commit.delta_blob, encoding).await;
+                let blob_bytes = self.absorbable_bytes(&commit.delta_blob).await;
                 // The backlog starts a new chain after a commit that has nothing to pack.
                 if commit.inline_bytes() + blob_bytes == 0 {
                     return Ok((records, Some(commit)));
@@ -118,11 +107,7 @@ impl PackWriter {
     }
 }
 
-fn convert(
-    records: Vec<CommitRecord>,
-    previous: Option<CommitRecord>,
-    encoding: PackEncoding,
-) -> PackSources {
+fn convert(records: Vec<CommitRecord>, previous: Option<CommitRecord>) -> PackSources {
     let mut sources = PackSources {
         previous,
         ..PackSources::default()
@@ -136,10 +121,7 @@ fn convert(
         if !record.delta_blob.is_empty() && !record.delta.is_empty() {
             sources.absorbed_deltas.push(record.heap_id.clone());
         }
-        let tokens = match encoding {
-            PackEncoding::Plain => None,
-            PackEncoding::Compressed => tokens_of(&record),
-        };
+        let tokens = tokens_of(&record);
         let commit = PackedCommit {
             heap_id: record.heap_id,
             delta: if tokens.is_some() {

@@ -12,7 +12,7 @@ use prost::Message as _;
 
 use super::sources::{CONTENTS_BYTES_MAX, PackSources};
 use super::{Error, format, in_background};
-use crate::blobs::{Blobs, PackEncoding};
+use crate::blobs::Blobs;
 use crate::proposal::Proposal;
 
 /// Time limit for storing a pack and committing its command. It is far below the grace period of new blobs.
@@ -46,7 +46,7 @@ impl PackWriter {
             mut commits,
             absorbed_deltas,
             previous,
-        } = self.sources(heap, self.encoding()).await?;
+        } = self.sources(heap).await?;
         if commits.is_empty() {
             return Ok(None);
         }
@@ -134,31 +134,13 @@ impl PackWriter {
         Ok(live)
     }
 
-    /// The best encoding that all members can read.
-    pub(super) fn encoding(&self) -> PackEncoding {
-        PackEncoding::of(Some(&self.cluster))
-    }
-
     async fn write(
         &self,
         pack: HistoryPack,
         replaces: Vec<u8>,
         absorbed_deltas: Vec<Vec<u8>>,
     ) -> Result<(), Error> {
-        // An older node would ignore the tokens in a plain pack, whereas the cluster refuses a compressed one for it.
-        let is_compressed = self.encoding() == PackEncoding::Compressed
-            || pack
-                .commits
-                .iter()
-                .any(|commit| !commit.delta_tokens.is_empty());
-        let (encoded, pack) = in_background(move || {
-            if is_compressed {
-                (format::encode_compressed(&pack), pack)
-            } else {
-                (Some(format::encode(&pack)), pack)
-            }
-        })
-        .await?;
+        let (encoded, pack) = in_background(move || (format::encode(&pack), pack)).await?;
         let deadline = Instant::now() + WRITE_TIMEOUT;
         let mut blob = Vec::new();
         if !pack.commits.is_empty() {

@@ -21,8 +21,8 @@ use cluster::proto::backup_server::BackupServer;
 use cluster::proto::blobs_server::BlobsServer;
 use cluster::proto::forward_server::ForwardServer;
 use cluster::proto::tags_server::TagsServer;
-use common::error_code::{CallerError, ErrorCode};
-use runs::executions::{CODE, ERRNO, EXACT_CODE, MESSAGE_BYTES_MAX};
+use common::error_code::CallerError;
+use runs::executions::{CODE, ERRNO, MESSAGE_BYTES_MAX};
 use service::Services;
 use tonic::Status;
 use tonic::metadata::MetadataValue;
@@ -92,12 +92,10 @@ fn error_status(error: impl CallerError) -> Status {
         code.grpc_code(),
         common::util::shorten::error_message(error.to_string()),
     );
-    let mut report = |name, code: ErrorCode| {
+    for key in [CODE, common::forwarding::PREVIOUS_CODE] {
         let value = MetadataValue::from_static(code.as_str());
-        status.metadata_mut().insert(name, value);
-    };
-    report(CODE, code.first_release());
-    report(EXACT_CODE, code);
+        status.metadata_mut().insert(key, value);
+    }
     if let Some(errno) = error.errno() {
         status
             .metadata_mut()

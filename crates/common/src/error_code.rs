@@ -2,6 +2,9 @@
 //!
 //! Each module's error type implements [`CallerError`], which alone determines the status. Codes are part of the
 //! public interface: they are never renamed and never change their meaning.
+//!
+//! Nodes send codes to each other, and those of the previous release know all of these. A new code needs a fallback for
+//! one release: send peers the closest older code. Each release deletes the fallbacks of the previous one.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -9,11 +12,11 @@ use utoipa::ToSchema;
 
 use crate::hint::Hint;
 
-/// Defines [`ErrorCode`] from one row per code, in documentation order. Codes added after the first release come last.
+/// Defines [`ErrorCode`] from one row per code, in documentation order.
 macro_rules! codes {
     ($(
         $(#[$about:meta])*
-        $code:ident: $text:literal, $http:literal, $json_rpc:literal, $title:literal $(, before: $nearest:ident)?;
+        $code:ident: $text:literal, $http:literal, $json_rpc:literal, $title:literal;
     )*) => {
         /// A stable error code.
         #[derive(
@@ -49,19 +52,11 @@ macro_rules! codes {
             pub fn json_rpc_code(self) -> i64 {
                 match self { $(Self::$code => $json_rpc,)* }
             }
-
-            /// The code to send to nodes of the first release, which do not know codes that were added later.
-            pub fn first_release(self) -> Self {
-                match self {
-                    $($(Self::$code => Self::$nearest,)?)*
-                    known => known,
-                }
-            }
         }
     };
 }
 
-// Columns: variant, code, HTTP status, JSON-RPC code, title. `before` is the closest code in the first release.
+// Columns: variant, code, HTTP status, JSON-RPC code, title.
 codes! {
     /// A field, parameter or header has an invalid value.
     InvalidRequest: "invalid_request", 400, -32602, "Invalid request";
@@ -190,71 +185,71 @@ codes! {
     /// A node runs an older version that does not support this write; nothing was written.
     OlderMember: "older_member", 503, -32603, "A node in the cluster runs an older version";
     /// The node was stopped during the execution.
-    NodeStopped: "node_stopped", 200, -32603, "The node was stopped", before: Cancelled;
+    NodeStopped: "node_stopped", 200, -32603, "The node was stopped";
     /// The request has no valid API key or token.
-    Unauthorized: "unauthorized", 401, -32603, "Authentication required", before: HostNotAllowed;
+    Unauthorized: "unauthorized", 401, -32603, "Authentication required";
     /// The caller lacks permission.
-    Forbidden: "forbidden", 403, -32603, "Permission denied", before: HostNotAllowed;
+    Forbidden: "forbidden", 403, -32603, "Permission denied";
     /// A tag with that name already exists.
-    TagExists: "tag_exists", 409, -32602, "The tag already exists", before: VersionMismatch;
+    TagExists: "tag_exists", 409, -32602, "The tag already exists";
     /// The owner has reached a quota; nothing ran and nothing was written.
-    QuotaExceeded: "quota_exceeded", 429, -32603, "Quota exceeded", before: QueueFull;
+    QuotaExceeded: "quota_exceeded", 429, -32603, "Quota exceeded";
     /// The path does not exist in the session's workspace.
-    FileNotFound: "file_not_found", 404, -32602, "File not found", before: SessionNotFound;
+    FileNotFound: "file_not_found", 404, -32602, "File not found";
     /// The path or one of its parents is a file where a directory is required, or the reverse. Or a move's destination exists. Or a run and a process have both changed a file, and the later change was not committed.
-    FileConflict: "file_conflict", 409, -32602, "The path conflicts with an existing file or directory", before: HeapMismatch;
+    FileConflict: "file_conflict", 409, -32602, "The path conflicts with an existing file or directory";
     /// The `If-Match` or `If-None-Match` condition failed; nothing was written.
-    FileChanged: "file_changed", 412, -32602, "The file has changed", before: HeapMismatch;
+    FileChanged: "file_changed", 412, -32602, "The file has changed";
     /// The range starts after the end of the file.
-    RangeNotSatisfiable: "range_not_satisfiable", 416, -32602, "Range not satisfiable", before: InvalidRequest;
+    RangeNotSatisfiable: "range_not_satisfiable", 416, -32602, "Range not satisfiable";
     /// The file is too large for the session's workspace or for a response; nothing was changed.
-    WorkspaceFull: "workspace_full", 507, -32602, "The file does not fit", before: DiskFull;
+    WorkspaceFull: "workspace_full", 507, -32602, "The file does not fit";
     /// The node does not run commands, because it was started without `--allow-commands`.
-    CommandsOff: "commands_off", 409, -32602, "Commands are disabled on this node", before: SessionsOff;
+    CommandsOff: "commands_off", 409, -32602, "Commands are disabled on this node";
     /// A command ended with a non-zero exit code, or could not be started.
-    CommandFailed: "command_failed", 200, -32603, "The command failed", before: ScriptError;
+    CommandFailed: "command_failed", 200, -32603, "The command failed";
     /// A command exceeded a limit on memory, processes, disk or output; it changed no files.
-    CommandLimit: "command_limit", 200, -32603, "The command exceeded a limit", before: ScriptError;
+    CommandLimit: "command_limit", 200, -32603, "The command exceeded a limit";
     /// The projects directory has no project with that name.
-    ProjectNotFound: "project_not_found", 404, -32602, "Project not found", before: SessionNotFound;
+    ProjectNotFound: "project_not_found", 404, -32602, "Project not found";
     /// The project, or a change to it, exceeds the size limit; nothing was copied or written.
-    ProjectTooLarge: "project_too_large", 413, -32602, "The project is too large", before: BodyTooLarge;
+    ProjectTooLarge: "project_too_large", 413, -32602, "The project is too large";
     /// The changes cannot be applied to the project's current files; nothing was written.
-    ProjectConflict: "project_conflict", 409, -32602, "The changes conflict with the project", before: HeapMismatch;
+    ProjectConflict: "project_conflict", 409, -32602, "The changes conflict with the project";
     /// Another request is changing the project; nothing was written.
-    ProjectBusy: "project_busy", 409, -32602, "The project is being changed", before: HeapMismatch;
+    ProjectBusy: "project_busy", 409, -32602, "The project is being changed";
     /// The agent does not exist.
-    AgentNotFound: "agent_not_found", 404, -32602, "Agent not found", before: TaskNotFound;
+    AgentNotFound: "agent_not_found", 404, -32602, "Agent not found";
     /// The agent's state does not allow the operation, or the session or task belongs to an agent.
-    AgentState: "agent_state", 409, -32602, "An agent's state does not allow this operation", before: TaskState;
+    AgentState: "agent_state", 409, -32602, "An agent's state does not allow this operation";
     /// The server has no key or address for the model.
-    ModelUnavailable: "model_unavailable", 409, -32602, "The model is not configured", before: SessionsOff;
+    ModelUnavailable: "model_unavailable", 409, -32602, "The model is not configured";
     /// The caller has no template with that name, and none is shared.
-    TemplateNotFound: "template_not_found", 404, -32602, "Template not found", before: HeapNotFound;
+    TemplateNotFound: "template_not_found", 404, -32602, "Template not found";
     /// The template's code failed or could not be replayed; the template is unchanged.
-    TemplateFailed: "template_failed", 422, -32602, "The template could not be built", before: InvalidRequest;
+    TemplateFailed: "template_failed", 422, -32602, "The template could not be built";
     /// The template is too large, or there are too many templates.
-    TemplateLimit: "template_limit", 409, -32602, "A template limit was exceeded", before: InvalidRequest;
+    TemplateLimit: "template_limit", 409, -32602, "A template limit was exceeded";
     /// The template does not have the expected version; nothing was written.
-    TemplateChanged: "template_changed", 409, -32602, "The template has changed", before: VersionMismatch;
+    TemplateChanged: "template_changed", 409, -32602, "The template has changed";
     /// An earlier run with this idempotency key may have had side effects, and its result is lost; nothing ran again.
-    RunInterrupted: "run_interrupted", 409, -32603, "An earlier run with this key has no result", before: OutcomeUnknown;
+    RunInterrupted: "run_interrupted", 409, -32603, "An earlier run with this key has no result";
     /// A task is waiting in the session; nothing ran or changed.
-    SessionWaiting: "session_waiting", 409, -32602, "A task is waiting in the session", before: TaskState;
+    SessionWaiting: "session_waiting", 409, -32602, "A task is waiting in the session";
     /// An operator is erasing the owner, session or task; nothing was written.
-    Erasing: "erasing", 409, -32602, "The data is being erased", before: HeapMismatch;
+    Erasing: "erasing", 409, -32602, "The data is being erased";
     /// The node cannot write its audit log; nothing was done.
-    AuditUnavailable: "audit_unavailable", 503, -32603, "The audit log cannot be written", before: Unavailable;
+    AuditUnavailable: "audit_unavailable", 503, -32603, "The audit log cannot be written";
     /// An operator has suspended the engine; the code did not run, or was stopped and its changes were discarded.
-    EngineSuspended: "engine_suspended", 409, -32603, "The engine is suspended", before: EngineUnavailable;
+    EngineSuspended: "engine_suspended", 409, -32603, "The engine is suspended";
     /// The node does not run Python, because it was started without `--python`.
-    PythonOff: "python_off", 409, -32602, "Python is disabled on this node", before: SessionsOff;
+    PythonOff: "python_off", 409, -32602, "Python is disabled on this node";
     /// The node is still setting up Python, or its last attempt failed; nothing ran.
-    PythonUnavailable: "python_unavailable", 503, -32603, "Python is not ready", before: Unavailable;
+    PythonUnavailable: "python_unavailable", 503, -32603, "Python is not ready";
     /// The Python interpreter could not be loaded or had a fatal error; the run's changes were discarded.
-    PythonCrashed: "python_crashed", 200, -32603, "The Python interpreter failed", before: WorkerCrashed;
+    PythonCrashed: "python_crashed", 200, -32603, "The Python interpreter failed";
     /// No kept process of the session listens on the port.
-    PortClosed: "port_closed", 404, -32602, "Nothing listens on the port", before: SessionNotFound;
+    PortClosed: "port_closed", 404, -32602, "Nothing listens on the port";
 }
 
 impl ErrorCode {
@@ -332,23 +327,12 @@ mod tests {
     }
 
     #[test]
-    fn new_codes_map_to_first_release_codes() {
-        let released = ErrorCode::OlderMember as usize + 1;
+    fn the_previous_release_knows_every_code() {
         assert_eq!(
-            released, 63,
-            "new codes must be added after those of the first release"
+            ErrorCode::ALL.len(),
+            96,
+            "give a new code a fallback for nodes of the previous release"
         );
-        for (position, code) in ErrorCode::ALL.iter().enumerate() {
-            let mapped = code.first_release();
-            assert!(
-                (mapped as usize) < released,
-                "{code} maps to {mapped}, which the first release lacks"
-            );
-            assert!(
-                position >= released || mapped == *code,
-                "{code} must map to itself"
-            );
-        }
     }
 
     #[test]

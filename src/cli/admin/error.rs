@@ -6,7 +6,7 @@ use base::tls::describe_tls_failure;
 use cluster::peers::AddressError;
 use common::config::CredentialsError;
 use common::error_code::ErrorCode;
-use runs::executions::EXACT_CODE;
+use runs::executions::CODE;
 use tonic::{Code, Status};
 
 use crate::cli::Exit;
@@ -142,7 +142,7 @@ pub enum RetryDecision {
 
 /// Whether the endpoint refused the call because it cannot write its strict audit log.
 pub fn is_audit_refusal(status: &Status) -> bool {
-    let code = status.metadata().get(EXACT_CODE);
+    let code = status.metadata().get(CODE);
     code.is_some_and(|code| code.as_bytes() == ErrorCode::AuditUnavailable.as_str().as_bytes())
 }
 

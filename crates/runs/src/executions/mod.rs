@@ -33,7 +33,7 @@ use base::erased::boxed;
 use cluster::node::Cluster;
 use cluster::state::Feature;
 use common::caller::{Caller, Owner};
-pub use common::forwarding::{CODE, ERRNO, EXACT_CODE, MESSAGE_BYTES_MAX};
+pub use common::forwarding::{CODE, ERRNO, MESSAGE_BYTES_MAX};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
 use sessions::{HeapId, SessionId, Sessions};

@@ -14,7 +14,7 @@ use cluster::proto::{
 };
 use common::caller::Caller;
 use common::error_code::ErrorCode;
-use common::forwarding::{CODE, ERRNO, EXACT_CODE, MESSAGE_BYTES_MAX};
+use common::forwarding::{CODE, ERRNO, MESSAGE_BYTES_MAX};
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use serde::Serialize;
@@ -309,8 +309,7 @@ fn parse_client_event(json: &[u8]) -> Option<ClientEvent> {
 
 /// Extracts the remote service's error from a gRPC status. Returns `None` for other failures, such as transport errors.
 fn service_error(status: &GrpcStatus) -> Option<Error> {
-    let code_in = |name| ErrorCode::from_text(status.metadata().get(name)?.to_str().ok()?);
-    let code = code_in(EXACT_CODE).or_else(|| code_in(CODE))?;
+    let code = ErrorCode::from_text(status.metadata().get(CODE)?.to_str().ok()?)?;
     Some(Error::Remote {
         code,
         detail: status.message().into(),

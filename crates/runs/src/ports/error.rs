@@ -2,9 +2,9 @@
 
 use common::caller::Forbidden;
 use common::error_code::{CallerError, ErrorCode};
-use common::forwarding::EXACT_CODE;
+use common::forwarding::CODE;
 use common::hint::Hint;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::CONNECTIONS_MAX;
 use crate::run::{CommandsError, PortError};
@@ -44,12 +44,6 @@ pub enum Error {
         /// The node's name.
         node: String,
     },
-    /// The session's node predates forwarding.
-    #[error("the session's node, {node}, runs an older version, which cannot forward ports")]
-    OlderNode {
-        /// The node's name.
-        node: String,
-    },
     /// The session's node refused the request.
     #[error("{detail}")]
     Remote {
@@ -65,7 +59,7 @@ pub enum Error {
 impl Error {
     /// Interprets the failure of a call to `node`. The details of a refusal hold its hint.
     pub(super) fn of_status(node: String, status: &Status) -> Self {
-        let code = status.metadata().get(EXACT_CODE);
+        let code = status.metadata().get(CODE);
         match code.and_then(|code| ErrorCode::from_text(code.to_str().ok()?)) {
             Some(code) => Self::Remote {
                 code,
@@ -73,7 +67,6 @@ impl Error {
                 hint: (!status.details().is_empty())
                     .then(|| String::from_utf8_lossy(status.details()).into_owned()),
             },
-            None if status.code() == Code::Unimplemented => Self::OlderNode { node },
             None => {
                 tracing::debug!(node, %status, "failed to reach a session's processes");
                 Self::Unreachable { node }
@@ -92,7 +85,6 @@ impl CallerError for Error {
             Self::TooManyConnections { .. } => ErrorCode::QueueFull,
             Self::Stopping { .. } => ErrorCode::Draining,
             Self::Unreachable { .. } => ErrorCode::NodeUnreachable,
-            Self::OlderNode { .. } => ErrorCode::OlderMember,
             Self::Remote { code, .. } => *code,
         }
     }
@@ -108,22 +100,7 @@ impl CallerError for Error {
             Self::Unreachable { .. } => {
                 Some("retry in a moment; if that node has failed, start the server again".into())
             }
-            Self::OlderNode { .. } => {
-                Some("finish upgrading the cluster, then start the server".into())
-            }
             Self::Remote { hint, .. } => hint.clone().map(Hint::from),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn older_node_is_named() {
-        let error = Error::of_status("n2".to_owned(), &Status::unimplemented(""));
-        assert_eq!(error.code(), ErrorCode::OlderMember);
-        assert!(error.to_string().contains("n2, runs an older version"));
     }
 }

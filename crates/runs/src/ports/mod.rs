@@ -93,15 +93,11 @@ impl Ports {
         };
         let mut client = self.client(node)?;
         let call = client.list_processes(peer_request(caller, request));
-        match self.await_reply(caller, node, call).await {
-            Ok(reply) => serde_json::from_slice(&reply.json).map_err(|error| {
-                tracing::warn!(node, %error, "failed to parse another node's reply");
-                self.unreachable(node)
-            }),
-            // An older node keeps no processes.
-            Err(Error::OlderNode { .. }) => Ok(Vec::new()),
-            Err(error) => Err(error),
-        }
+        let reply = self.await_reply(caller, node, call).await?;
+        serde_json::from_slice(&reply.json).map_err(|error| {
+            tracing::warn!(node, %error, "failed to parse another node's reply");
+            self.unreachable(node)
+        })
     }
 
     /// Lists the processes that this node keeps for a session.

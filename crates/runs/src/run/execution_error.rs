@@ -62,10 +62,9 @@ pub fn task_failure(code: ErrorCode, message: &str) -> TaskFailure {
     }
 }
 
-/// The form that is sent between nodes and stored in commits. Nodes of every version can read it.
+/// The form that is sent between nodes and stored in commits.
 #[derive(Serialize, Deserialize)]
 struct ExecutionErrorWire {
-    /// The closest code that the first release knows.
     code: ErrorCode,
     name: String,
     message: String,
@@ -73,7 +72,7 @@ struct ExecutionErrorWire {
     line: Option<u32>,
     column: Option<u32>,
     hint: Option<Cow<'static, str>>,
-    /// The real code, if it is newer than the first release. A node that does not know it falls back to `code`.
+    /// Overrides `code`, if this node knows it. Releases up to 0.7.0 stored their newer codes here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     exact_code: Option<Cow<'static, str>>,
     /// The named parts of `hint`. Replies of 0.7.0 and earlier have none.
@@ -83,10 +82,9 @@ struct ExecutionErrorWire {
 
 impl From<ExecutionError> for ExecutionErrorWire {
     fn from(error: ExecutionError) -> Self {
-        let code = error.code.first_release();
         let (hint, hint_names) = error.hint.map(Hint::into_stored).unzip();
         Self {
-            code,
+            code: error.code,
             name: error.name,
             message: error.message,
             stack: error.stack,
@@ -94,7 +92,7 @@ impl From<ExecutionError> for ExecutionErrorWire {
             column: error.column,
             hint,
             hint_names: hint_names.unwrap_or_default(),
-            exact_code: (code != error.code).then(|| error.code.as_str().into()),
+            exact_code: None,
         }
     }
 }

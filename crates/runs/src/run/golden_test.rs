@@ -1,4 +1,4 @@
-//! Checks that the JSON which nodes exchange about executions keeps the format of the first release.
+//! Checks that the JSON which nodes exchange about executions keeps the format of the previous release, 0.7.0.
 
 use common::error_code::ErrorCode;
 use common::hint::{Hint, Reader};
@@ -12,14 +12,14 @@ use super::{
 };
 use crate::workspace::{FileInputs, RunFileRequest};
 
-/// A request with every field of the first release, as that release writes it.
+/// A request without its optional fields.
 const REQUEST: &str = r#"{"code":"1","language":1,"input":{"n":1},"target":{"Session":"s"},"limits":{"timeout_ms":5},"idempotency_key":"k","principal":""}"#;
 const EXECUTED: &str = r#"{"execution":{"id":"e1-1-00000000000000000001","status":"failed","result_text":null,"result_truncated":false,"error":{"code":"script_error","name":"Error","message":"no","stack":null,"line":1,"column":2,"hint":null},"warnings":["w"],"output":"o\n","output_bytes_total":2,"output_truncated":false,"created_at_ms":1,"started_at_ms":2,"finished_at_ms":3,"duration_ms":0.5,"place":null},"replayed":false}"#;
 const LINE: &str = r#"{"Line":{"seq":1,"level":1,"text":"hi"}}"#;
 const REPLY: &str = r#"{"status":"completed","result":3,"result_text":"3","output":"hi\n","output_bytes":3,"output_truncated":false}"#;
 
-/// Formats added after the first release. Future releases must be able to read these too.
-const NEWER_REQUEST: &str = r#"{"code":"1","language":1,"target":{"Session":"ana\u0001s"},"limits":{},"allow_net":["a.example"],"replies_of":"HEAP","told":"[]","idempotency_key":null,"only_found":true,"principal":"ci","owner":"ana","task":{"id":"t","fence":7}}"#;
+/// A request with optional fields.
+const TASK_REQUEST: &str = r#"{"code":"1","language":1,"target":{"Session":"ana\u0001s"},"limits":{},"allow_net":["a.example"],"replies_of":"HEAP","told":"[]","idempotency_key":null,"only_found":true,"principal":"ci","owner":"ana","task":{"id":"t","fence":7}}"#;
 const SUBMITTED: &str = r#"{"id":"e1-1-00000000000000000001","replayed":true}"#;
 const PAGE: &str = r#"{"after":3,"limit":10,"status":"running","owner":"ana"}"#;
 const QUERY: &str = r#"{"Bytes":{"offset":1,"limit":2}}"#;
@@ -75,7 +75,7 @@ fn wire_and_commit_formats_are_stable() {
     assert_round_trips::<ForwardedRun>(EXECUTED);
     assert_round_trips::<Event>(LINE);
     assert_round_trips::<StoredReply>(REPLY);
-    assert_request_round_trips(&NEWER_REQUEST.replace("HEAP", &"0a".repeat(32)));
+    assert_request_round_trips(&TASK_REQUEST.replace("HEAP", &"0a".repeat(32)));
     assert_round_trips::<ForwardedRun>(SUBMITTED);
     assert_round_trips::<ListPage>(PAGE);
     assert_round_trips::<OutputQuery>(QUERY);
@@ -94,23 +94,12 @@ fn a_hint_is_stored_as_its_sentence_beside_its_names() {
 }
 
 #[test]
-fn unknown_error_code_falls_back() {
-    let mut executed = assert_round_trips::<ForwardedRun>(EXECUTED);
-    let error = executed
-        .execution
-        .as_mut()
-        .and_then(|execution| execution.reply.error.as_mut());
-    let error = error.expect("the execution has an error");
-    error.code = ErrorCode::NodeStopped;
-    let reported = serde_json::to_value(&executed).expect("plain data");
-    // The first release ignores unknown fields, so it sees only `code`.
-    assert_eq!(reported["execution"]["error"]["code"], "cancelled");
-    let journal: ForwardedRun = serde_json::from_value(reported).expect("the JSON round-trips");
-    let journal = journal
-        .execution
-        .and_then(|execution| execution.reply.error)
-        .expect("the execution has an error");
-    assert_eq!(journal.code, ErrorCode::NodeStopped);
+fn a_known_exact_code_overrides_the_code() {
+    let stored = r#"{"code":"cancelled","name":"E","message":"m","stack":null,"line":null,"column":null,"hint":null,"exact_code":"node_stopped"}"#;
+    let error: ExecutionError = serde_json::from_str(stored).expect("the golden JSON parses");
+    assert_eq!(error.code, ErrorCode::NodeStopped);
+    let written = serde_json::to_value(error).expect("plain data");
+    assert_eq!(written["code"], "node_stopped");
     let newer = EXECUTED.replace(r#""hint":null"#, r#""hint":null,"exact_code":"not_yet""#);
     let journal: ForwardedRun = serde_json::from_str(&newer).expect("an unknown exact_code parses");
     let journal = journal

@@ -57,10 +57,11 @@ impl Person {
     pub fn request(&self, what: &str) -> RequestBuilder {
         let (method, path) = what.split_once(' ').expect("a method and a path");
         let method: Method = method.parse().expect("a method");
-        let mut request = self.client.request(method, format!("{}{path}", self.url));
+        let mut url = url::Url::parse(&format!("{}{path}", self.url)).expect("a URL");
         if let Some(owner) = &self.about {
-            request = request.query(&[("owner", owner)]);
+            url.query_pairs_mut().append_pair("owner", owner);
         }
+        let request = self.client.request(method, url);
         match &self.shown {
             Some(shown) => request.bearer_auth(shown),
             None => request,

@@ -226,7 +226,7 @@ impl fmt::Display for HostEntry {
             f.write_str(TCP_SCHEME)?;
         }
         match (&self.hosts, self.port) {
-            (Hosts::Network(network), Some(port)) if network.ipv6().is_some() => {
+            (Hosts::Network(network), Some(port)) if network.is_ipv6() => {
                 write!(f, "[{network}]:{port}")
             }
             (hosts, Some(port)) => write!(f, "{hosts}:{port}"),

@@ -2,7 +2,8 @@
 
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, UnixTime};
-use simple_asn1::ASN1Block;
+
+use super::Certificate;
 
 /// A certificate is outside its validity period. The message continues a sentence about the certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -96,26 +97,6 @@ fn periods(pem: &[u8]) -> impl Iterator<Item = Validity> {
 }
 
 fn period(der: &[u8]) -> Option<Validity> {
-    let blocks = simple_asn1::from_der(der).ok()?;
-    let signed_part = elements(blocks.first()?).first()?;
-    // The validity is the only field that consists of two times (RFC 5280, section 4.1).
-    elements(signed_part)
-        .iter()
-        .find_map(|field| match elements(field) {
-            [
-                ASN1Block::UTCTime(_, start) | ASN1Block::GeneralizedTime(_, start),
-                ASN1Block::UTCTime(_, end) | ASN1Block::GeneralizedTime(_, end),
-            ] => Some(Validity::new(
-                start.assume_utc().unix_timestamp(),
-                end.assume_utc().unix_timestamp(),
-            )),
-            _ => None,
-        })
-}
-
-fn elements(block: &ASN1Block) -> &[ASN1Block] {
-    match block {
-        ASN1Block::Sequence(_, elements) => elements,
-        _ => &[],
-    }
+    let (start_secs, end_secs) = Certificate::parse(der)?.period_secs()?;
+    Some(Validity::new(start_secs, end_secs))
 }

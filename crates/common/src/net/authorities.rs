@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use base::tls::Certificate;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
@@ -16,7 +17,7 @@ use tokio_rustls::rustls::{
     SignatureScheme,
 };
 
-use super::certificate::{self, Certificate};
+use super::certificate;
 
 /// The standard variable that names a file of root certificates.
 const FILE: &str = "SSL_CERT_FILE";
@@ -171,13 +172,13 @@ impl ServerCertVerifier for Verifier {
                     .roots
                     .roots
                     .iter()
-                    .any(|root| fields.is_issued_by(root))
+                    .any(|root| certificate::is_issued_by(&fields, root))
             {
                 Err(match intermediates {
                     [] => CertificateError::UnknownIssuer,
                     _ => CertificateError::Other(OtherError(Arc::new(IndirectIssuer))),
                 })
-            } else if fields.has_common_name(server_name) {
+            } else if fields.has_common_name(&server_name.to_str()) {
                 Ok(())
             } else {
                 Err(CertificateError::NotValidForNameContext {
@@ -187,7 +188,7 @@ impl ServerCertVerifier for Verifier {
             }
         };
         if fields.is_version_1 {
-            fields.check_validity(now)?;
+            certificate::check_validity(&fields, now)?;
             check_common_name()?;
             return Ok(ServerCertVerified::assertion());
         }

@@ -53,7 +53,8 @@ fn wheel() -> Vec<u8> {
         entry[28] = path.len() as u8;
         entry[42] = zip.len() as u8;
         directory.extend(entry.into_iter().chain(path.bytes()));
-        zip.extend([0; 30].into_iter().chain(text.bytes()));
+        zip.extend(b"PK\x03\x04");
+        zip.extend([0; 26].into_iter().chain(text.bytes()));
     }
     let mut end = vec![0; 22];
     end[..4].copy_from_slice(b"PK\x05\x06");

@@ -4,13 +4,8 @@ use std::collections::BTreeSet;
 use std::io::Read as _;
 
 use flate2::read::DeflateDecoder;
+use rawzip::{CompressionMethod, ZipArchive};
 
-const END_SIGNATURE: &[u8] = b"PK\x05\x06";
-const ENTRY_SIGNATURE: &[u8] = b"PK\x01\x02";
-const ENTRY_HEADER_BYTES: usize = 46;
-const LOCAL_HEADER_BYTES: usize = 30;
-const STORED: usize = 0;
-const DEFLATED: usize = 8;
 /// The headers come first. The rest of the file is the project's description.
 const METADATA_BYTES_MAX: u64 = 1 << 20;
 const IMPORTS_MAX: usize = 1000;
@@ -27,53 +22,37 @@ pub struct WheelMetadata {
 impl WheelMetadata {
     /// Returns `None` unless `wheel` is a ZIP file with a `METADATA` file.
     pub fn read(wheel: &[u8]) -> Option<Self> {
-        let end = &wheel[memchr::memmem::rfind(wheel, END_SIGNATURE)?..];
-        let mut entry = wheel.get(field(end, 16, 4)?..)?;
+        let archive = ZipArchive::from_slice(wheel).ok()?;
         let mut imports = BTreeSet::new();
         let mut metadata_entry = None;
-        while entry.starts_with(ENTRY_SIGNATURE) && imports.len() <= IMPORTS_MAX {
-            let path_end = ENTRY_HEADER_BYTES + field(entry, 28, 2)?;
-            let path = String::from_utf8_lossy(entry.get(ENTRY_HEADER_BYTES..path_end)?);
+        for entry in archive.entries() {
+            let entry = entry.ok()?;
+            let path = String::from_utf8_lossy(entry.file_path().as_bytes());
             if path
                 .strip_suffix(".dist-info/METADATA")
                 .is_some_and(|name| !name.contains('/'))
             {
-                metadata_entry = Some(entry);
+                metadata_entry = Some((entry.wayfinder(), entry.compression_method()));
             }
             imports.extend(top_level_module(&path).map(str::to_owned));
-            let extra_bytes = field(entry, 30, 2)?;
-            let comment_bytes = field(entry, 32, 2)?;
-            entry = entry.get(path_end + extra_bytes + comment_bytes..)?;
+            if imports.len() > IMPORTS_MAX {
+                return None;
+            }
         }
-        let metadata = contents(wheel, metadata_entry?)?;
-        (imports.len() <= IMPORTS_MAX).then(|| Self {
+        let (location, method) = metadata_entry?;
+        let metadata = decompress(archive.get_entry(location).ok()?.data(), method)?;
+        Some(Self {
             imports: imports.into_iter().collect(),
             requires: requires(&String::from_utf8_lossy(&metadata)),
         })
     }
 }
 
-/// Reads a little-endian number.
-fn field(record: &[u8], offset: usize, length: usize) -> Option<usize> {
-    let bytes = record.get(offset..offset + length)?;
-    Some(
-        bytes
-            .iter()
-            .rfold(0, |number, byte| (number << 8) | usize::from(*byte)),
-    )
-}
-
-/// Decompresses the file that an entry of the central directory describes.
-fn contents(wheel: &[u8], entry: &[u8]) -> Option<Vec<u8>> {
-    let method = field(entry, 10, 2)?;
-    let compressed_bytes = field(entry, 20, 4)?;
-    let local_header = wheel.get(field(entry, 42, 4)?..)?;
-    let start = LOCAL_HEADER_BYTES + field(local_header, 26, 2)? + field(local_header, 28, 2)?;
-    let data = local_header.get(start..start + compressed_bytes)?;
+fn decompress(data: &[u8], method: CompressionMethod) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     let read = match method {
-        STORED => data.take(METADATA_BYTES_MAX).read_to_end(&mut bytes),
-        DEFLATED => DeflateDecoder::new(data)
+        CompressionMethod::STORE => data.take(METADATA_BYTES_MAX).read_to_end(&mut bytes),
+        CompressionMethod::DEFLATE => DeflateDecoder::new(data)
             .take(METADATA_BYTES_MAX)
             .read_to_end(&mut bytes),
         _ => return None,

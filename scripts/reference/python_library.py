@@ -181,8 +181,7 @@ def render() -> str:
         if isinstance(definition := exported[name], ast.ClassDef):
             entries += class_entries(definition, "##", internal)
     for module in sorted(path.stem for path in PACKAGE.glob("[a-z]*.py")):
-        reexported = public_definitions("_base_models") if module == "models" else {}
-        definitions = reexported | public_definitions(module)
+        definitions = public_definitions(module)
         if module == "errors":
             # Its functions only serve the library.
             definitions = {name: node for name, node in definitions.items() if isinstance(node, ast.ClassDef)}

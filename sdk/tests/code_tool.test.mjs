@@ -167,6 +167,17 @@ test("a thrown value keeps its causes, but not its other fields", async () => {
   }
 });
 
+test("a call is refused if the timeline is missing", async () => {
+  const missing = () => Response.json({ code: "not_found", status: 404, detail: "no route matches" }, { status: 404 });
+  const withoutTimeline = (url, init) => (url.pathname.endsWith("/timeline") ? Promise.resolve(missing()) : fetch(url, init));
+  const { refunds, tools } = await shop();
+  const session = await connect(env.NODE_URL, { key: env.KEY, fetch: withoutTimeline }).session(undefined, { tools });
+  const tool = await session.codeTool({ approver });
+  const { task_id, approvals } = await tool.execute({ code: "await tools.refund({order: 1})" });
+  match((await tool.resume(task_id, { [approvals[0].approval_id]: true })).text, /its approval could not be read/);
+  equal(refunds, []);
+});
+
 test("a negative reset undoes runs", async () => {
   const session = await js.session();
   for (const code of ["n = 1", "n = 2"]) await session.run(code);

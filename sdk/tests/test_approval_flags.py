@@ -4,6 +4,7 @@ import functools
 from typing import Annotated
 
 import agents
+import httpx
 import mcp_v8
 import pydantic_ai
 import pytest
@@ -111,6 +112,20 @@ def test_flag_applies_to_code_that_has_started(js, approver, bank):
     tool = CodeTool(js.session(session.name, tools=stricter), approver=approver)
     assert "now needs approval" in tool.resume(reply.task_id, {reply.approvals[0].approval_id: True}).text
     assert bank.calls == [1]
+
+
+def test_call_is_refused_if_the_timeline_is_missing(node, approver, bank):
+    class WithoutTimeline(httpx.HTTPTransport):
+        def handle_request(self, request):
+            if request.url.path.endswith("/timeline"):
+                return httpx.Response(404, json={"code": "not_found", "status": 404, "detail": "no route matches"})
+            return super().handle_request(request)
+
+    with mcp_v8.connect(node.url, key=node.key, transport=WithoutTimeline()) as js:
+        tool = CodeTool(js.session(tools=bank.tools), approver=approver)
+        reply = tool.run("await tools.pay({cents: 1})")
+        assert "its approval could not be read" in tool.resume(reply.task_id, {reply.approvals[0].approval_id: True}).text
+    assert bank.calls == []
 
 
 def test_flag_applies_during_a_run(js):

@@ -2,7 +2,6 @@
 
 import enum
 import functools
-import json
 import re
 import sqlite3
 import time
@@ -11,7 +10,6 @@ from datetime import date, datetime, timedelta
 from pathlib import Path
 from typing import Annotated, Literal
 
-import httpx
 import mcp_v8
 import pytest
 from pydantic import AliasChoices, BaseModel, BeforeValidator, Field, SkipValidation, StringConstraints, WithJsonSchema
@@ -125,15 +123,6 @@ def test_node_checks_an_edited_schema(js):
 
 def test_validation_error_of_the_function_is_not_a_rejection(js):
     assert js.run(CALL, input={}, tools=[mcp_v8.Tool(lambda: Payment(), name="show")]).result == "tool_error"
-
-
-def test_rejection_reaches_an_older_node(node):
-    class OlderNode(httpx.HTTPTransport):
-        def handle_request(self, request):
-            return httpx.Response(400) if "invalid_arguments" in json.loads(request.content) else super().handle_request(request)
-
-    with mcp_v8.connect(node.url, key=node.key, transport=OlderNode()) as js:
-        assert "invalid arguments: at '/value'" in js.run("await tools.show({value: ''}).catch(String)", tools=[showing(date)]).result
 
 
 def test_parameter_without_a_schema_keeps_its_default(js):

@@ -15,21 +15,14 @@ from tests.harness.testbed import Node
 
 
 @pytest.fixture
-def js(node):
-    """Bypasses the proxy, which rejects a route that a 0.4.0 node lacks."""
-    with mcp_v8.connect(node.url, key=node.key) as client:
-        yield client
-
-
-@pytest.fixture
 def tool(js, approver, bank):
     return CodeTool(js.session(tools=bank.tools), approver=approver)
 
 
-async def test_description(tool, async_js, bank, openapi):
+async def test_description(tool, async_js, bank):
     text = tool.describe()
     assert "Sends money." in text
-    assert ("cents: number" if "/api/code-tool" in openapi["paths"] else "JSON Schema of args") in text
+    assert "cents: number" in text
     assert mcp_v8.describe(tool.session) == mcp_v8.describe(await async_js.session(tool.session.name, tools=bank.tools)) == text
 
 
@@ -144,7 +137,7 @@ async def test_cancellation_stops_the_task(async_js, monkeypatch):
     assert [task.status async for task in async_js.tasks(session=session.name)] == ["cancelled"]
 
 
-def test_operator_rule_and_node_restart(tmp_path, openapi):
+def test_operator_rule_and_node_restart(tmp_path):
     paths = []
 
     class Payments(BaseHTTPRequestHandler):
@@ -157,10 +150,8 @@ def test_operator_rule_and_node_restart(tmp_path, openapi):
         host = f"127.0.0.1:{service.server_port}"
         config = tmp_path / "config.toml"
         config.write_text(f'[net.payments]\nhosts = ["{host}"]\napprove = true\n')
-        # A 0.4.0 node does not report its rules.
-        durable = None if "/api/code-tool" in openapi["paths"] else True
         with Node(PROGRAM, "--config", config) as node, mcp_v8.connect(node.url) as js:
-            reply = CodeTool(js.session("chat"), durable=durable).run(f"(await fetch('http://{host}/pay', {{method: 'POST'}})).status")
+            reply = CodeTool(js.session("chat")).run(f"(await fetch('http://{host}/pay', {{method: 'POST'}})).status")
             node.restart()
             assert paths == []
             assert "204" in CodeTool(js.session("chat")).resume(reply.task_id, {reply.approvals[0].approval_id: True}).text

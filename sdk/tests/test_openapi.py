@@ -4,7 +4,7 @@ import re
 
 import pydantic
 import pytest
-from mcp_v8 import _base_models, models, options, records
+from mcp_v8 import models, options, records
 from proxy import object_fields, resolve, violations
 from support import ROOT
 
@@ -48,7 +48,7 @@ OMITTED = {
 }
 SOURCE = "".join((ROOT / "sdk/typescript/src" / name).read_text() for name in ("types.ts", "records.ts"))
 INTERFACES = {name: (base, body) for name, base, body in re.findall(r"interface (\w+)(?: extends (\w+))? {(.*?)^}", SOURCE, re.M | re.S)}
-MODULES = (_base_models, models, options, records)
+MODULES = (models, options, records)
 CLASSES = [cls for module in MODULES for cls in vars(module).values() if getattr(cls, "__module__", "") == module.__name__]
 CLASSES = [cls for cls in CLASSES if cls not in (models.Model, models.RunWarning)]
 

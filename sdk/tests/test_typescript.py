@@ -25,9 +25,8 @@ def test_library(typescript, runtime, node, proxy, dead_url):
     assert "lost responses" in run_tests(typescript, runtime, "client.test.mjs", node, NODE_URL=proxy.url, DEAD_URL=dead_url)
 
 
-def test_code_tool(typescript, node):
-    """Also runs against 0.4.0, so it bypasses the proxy, which rejects a route that the node lacks."""
-    assert "a negative reset" in run_tests(typescript, NODE_TEST, "code_tool.test.mjs", node, NODE_URL=node.url)
+def test_code_tool(typescript, node, proxy):
+    assert "a negative reset" in run_tests(typescript, NODE_TEST, "code_tool.test.mjs", node, NODE_URL=proxy.url)
 
 
 @pytest.mark.parametrize("page", ["docs/libraries.md", "docs/typescript.md"])

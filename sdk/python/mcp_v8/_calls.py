@@ -1,7 +1,6 @@
 """Answers a call that code makes to a tool."""
 
 import asyncio
-import contextlib
 import functools
 import inspect
 import logging
@@ -54,10 +53,7 @@ async def answer(
         invoke = _invoke_async if inspect.iscoroutinefunction(function) else _invoke
         body = await transport.mode.call(functools.partial(invoke, function, claim), expired)
     except _RejectedCallError as error:
-        # Nodes before 0.6.0 refuse the field.
-        with contextlib.suppress(InvalidRequestError):
-            return await post_error(str(error), invalid_arguments=True)
-        return await post_error(f"invalid arguments: {error}")
+        return await post_error(str(error), invalid_arguments=True)
     except (Exception, asyncio.CancelledError) as error:
         # A function that awaits a cancelled future has failed, although its call was not cancelled.
         if isinstance(error, asyncio.CancelledError) and _is_cancelling():

@@ -239,11 +239,7 @@ def _local(mode: type[Mode], node: LocalNode) -> Client[Mode]:
 
 
 def _selector(labels: Mapping[str, str] | None) -> str | None:
-    pairs = [f"{name}={value}" for name, value in (labels or {}).items()]
-    # A 0.4.0 node rejects the JSON form, so it is used only for labels that the list cannot express.
-    if labels and (any("=" in name for name in labels) or any("," in pair for pair in pairs)):
-        return json.dumps(dict(labels))
-    return ",".join(pairs) or None
+    return json.dumps({name: str(value) for name, value in labels.items()}) if labels else None
 
 
 def _check_allowlists(info: Mapping[str, Any], options: Mapping[str, Any]) -> None:

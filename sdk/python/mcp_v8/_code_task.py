@@ -76,14 +76,12 @@ class CodeTask(Task[Mode]):
         unknown_ids = decisions.keys() - open_ids
         if not unknown_ids:
             return
-        # An older node has no timeline.
-        with contextlib.suppress(NotFoundError):
-            async for event in self._transport.pages(f"{self._path}/timeline", "events"):
-                if event["kind"] == "approval":
-                    unknown_ids.discard(event["id"].replace("approval-", "a"))
-                if not unknown_ids:
-                    return
-            raise UnknownApprovalError(info.task_id, sorted(unknown_ids), open_ids)
+        async for event in self._transport.pages(f"{self._path}/timeline", "events"):
+            if event["kind"] == "approval":
+                unknown_ids.discard(event["id"].replace("approval-", "a"))
+            if not unknown_ids:
+                return
+        raise UnknownApprovalError(info.task_id, sorted(unknown_ids), open_ids)
 
     async def decide(self, info: TaskInfo, decisions: Decisions, approver: Transport[Any]) -> None:
         """Commits the decisions about open approvals. For any other approval, the earlier decision holds."""
@@ -102,12 +100,10 @@ class CodeTask(Task[Mode]):
 
     async def was_denied(self, request_times: Collection[float]) -> bool:
         """Whether an approval that was requested at one of these times has been denied. Timeline events lack its id."""
-        # An older node has no timeline.
-        with contextlib.suppress(NotFoundError):
-            async for event in self._transport.pages(f"{self._path}/timeline", "events"):
-                is_denial = (event["kind"], event["state"]) == ("approval", "failed")
-                if is_denial and datetime.fromisoformat(event["started_at"]).timestamp() in request_times:
-                    return True
+        async for event in self._transport.pages(f"{self._path}/timeline", "events"):
+            is_denial = (event["kind"], event["state"]) == ("approval", "failed")
+            if is_denial and datetime.fromisoformat(event["started_at"]).timestamp() in request_times:
+                return True
         return False
 
     async def advance(self, wait_secs: float) -> Reply:

@@ -72,7 +72,7 @@ class Execution:
         try:
             return await self._follow(spawn, safe)
         except (UnavailableError, OutcomeUnknownError):
-            # On a 0.4.0 node, an idempotency key does not protect the side effects of a run that was not committed.
+            # The idempotency key alone is not enough, because a `--stateless` node forgets its keys when it stops.
             if self.has_called or (self.path and not safe):
                 return None
             raise

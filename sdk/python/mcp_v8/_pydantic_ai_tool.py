@@ -15,7 +15,6 @@ from pydantic_ai.messages import BinaryContent, ModelMessage, ModelRequest, Mode
 from ._client import Client
 from ._code_task import UnknownApprovalError
 from ._code_tool import WAIT_SECS, CodeTool
-from ._description import fallback_description
 from ._execution import OnOutput
 from ._modes import Async
 from ._reply import Reply
@@ -33,7 +32,7 @@ class Deferral(TypedDict):
     task_id: str
     code: str
     approval_ids: list[str]
-    # The histories of 0.5.0 lack these.
+    # Histories that applications stored with 0.5.0 lack these.
     question_ids: NotRequired[list[str]]
     request_times: NotRequired[list[float]]
     has_asked_before: NotRequired[bool]
@@ -75,8 +74,7 @@ def code_tool(
                 request.parts = [await _finish_denied(tool, tool_name, deferrals, part, on_output) for part in request.parts]
         return dataclasses.replace(definition, description=await tool.describe())
 
-    description = "Runs Python in a sandbox." if session.language == "python" else fallback_description(session.tools).text
-    return Tool(run_code, name=tool_name, description=description, prepare=prepare, sequential=True)
+    return Tool(run_code, name=tool_name, description="Runs code in a sandbox.", prepare=prepare, sequential=True)
 
 
 async def _run(tool: CodeTool[Async], context: RunContext[Any], code: str, on_output: OnOutput, require_decisions: bool) -> Reply:

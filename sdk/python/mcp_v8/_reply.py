@@ -1,17 +1,12 @@
-"""What a model gets back for its code. The server renders it, except on a 0.4.0 node."""
+"""What a model gets back for its code. The server renders it."""
 
-import json
-import re
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any
 
+from .errors import Error
 from .models import Approval, AwaitedSignal, Image, ModelReply, Run, TaskInfo
 
-EDGE_CHARS = 12 << 10
-# What model APIs accept.
-IMAGE_TYPES = ("image/png", "image/jpeg", "image/gif", "image/webp")
-BASE64_CHARS_MAX = 5_000_000
-COLOUR_SEQUENCE = re.compile(r"\x1b\[[0-9;]*m")
+UNRENDERED = "the code has ended, but the response lacks `model_reply`; a proxy must pass the header `Prefer` to the node"
 
 
 @dataclass(frozen=True)
@@ -42,12 +37,11 @@ class Reply:
 
 
 def run_reply(run: Run) -> Reply:
-    return _reply(run.model_reply, run, [])
+    return _reply(run.model_reply, run.files)
 
 
 def finished_reply(task: TaskInfo) -> Reply:
-    warnings = [*task.warnings, *(f"this call may or may not have taken effect: {call}" for call in task.unknown_calls)]
-    return replace(_reply(task.model_reply, task.report or Run(status=task.status, output=""), warnings), task_id=task.task_id)
+    return _reply(task.model_reply, task.report.files if task.report else {}, task.task_id)
 
 
 def waiting_reply(task: TaskInfo, approvals: list[Approval]) -> Reply:
@@ -56,36 +50,7 @@ def waiting_reply(task: TaskInfo, approvals: list[Approval]) -> Reply:
     return Reply(text, task_id=task.task_id, approvals=approvals, questions=questions)
 
 
-def _reply(rendered: ModelReply | None, run: Run, task_warnings: list[str]) -> Reply:
-    if rendered:
-        return Reply(rendered.text, rendered.is_error, rendered.images, run.files)
-    picture = run.picture_png or run.picture
-    images = [Image(**picture)] if picture and picture["media_type"] in IMAGE_TYPES and len(picture["base64"]) <= BASE64_CHARS_MAX else []
-    sections = [
-        _failure(run),
-        run.result_text is not None and f"Result:\n{'(an image)' if images else _result(run)}",
-        run.output and "Console:\n" + run.output.removesuffix("\n"),
-        run.files and f"Files: {', '.join(run.files)}",
-        *(f"Warning: {warning}" for warning in [*run.warnings, *task_warnings]),
-    ]
-    text = COLOUR_SEQUENCE.sub("", "\n\n".join(str(section) for section in sections if section))
-    # A lone surrogate can't be sent to a model.
-    return Reply(_bounded(text).encode(errors="replace").decode(), not run.ok, images, run.files)
-
-
-def _failure(run: Run) -> str:
-    if error := run.error:
-        return (error.stack or f"{error.name}: {error.message}") + (f"\nHint: {error.hint}" if error.hint else "")
-    return "" if run.ok else f"The code ended with the status {run.status}."
-
-
-def _result(run: Run) -> str | None:
-    # The JSON of a Map, a Set or an Error is `{}`.
-    if run.result is None or run.result == {}:
-        return run.result_text
-    return run.result if isinstance(run.result, str) else json.dumps(run.result, separators=(",", ":"), ensure_ascii=False)
-
-
-def _bounded(text: str) -> str:
-    omitted = len(text) - 2 * EDGE_CHARS
-    return f"{text[:EDGE_CHARS]}\n[... {omitted} characters omitted ...]\n{text[-EDGE_CHARS:]}" if omitted > 0 else text
+def _reply(rendered: ModelReply | None, files: dict[str, bytes], task_id: str = "") -> Reply:
+    if not rendered:
+        raise Error(UNRENDERED)
+    return Reply(rendered.text, rendered.is_error, rendered.images, files, task_id)

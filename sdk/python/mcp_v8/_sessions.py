@@ -14,7 +14,7 @@ from ._modes import Async, Mode, Sync, listing, operation, unpaged_listing
 from ._runner import Runner
 from ._tools import Tool
 from ._transport import Handle, Transport, key_header, segment, with_key
-from .errors import ApiError, InvalidRequestError, file_error
+from .errors import ApiError, file_error
 from .models import Commit, FileInfo, SessionInfo
 from .options import SessionLanguage, SessionOptions
 from .records import KeptProcess
@@ -60,14 +60,7 @@ class Session(Runner[Mode]):
     @operation
     async def reset(self, to: int | str) -> None:
         """Returns to the state after a number of runs, or to a heap. -1 undoes the last run."""
-        target: dict[str, Any] = {"heap" if isinstance(to, str) else "commit": to}
-        if not isinstance(to, str) and to < 0:
-            # A 0.4.0 node accepts no negative number.
-            info = await self._transport.get(self._path, session_id=self.id)
-            if info["commits"] + to < 0:
-                detail = f"can't undo {-to} runs, because the session has {info['commits']}"
-                raise InvalidRequestError({"code": "invalid_request", "status": 400, "detail": detail})
-            target = {"commit": info["commits"] + to, "if_heap": info["heap"]}
+        target = {"heap" if isinstance(to, str) else "commit": to}
         # A repeat would discard the runs that other clients have made meanwhile.
         await self._transport.post(f"{self._path}/reset", target, query={"session_id": self.id}, repeatable=False)
 

@@ -3,7 +3,6 @@
 from typing import Any
 
 from ._transport import Transport
-from .errors import ApiError
 
 # The node reads a step for every few events, and the call is usually in the last one.
 PAGE_EVENTS = 10
@@ -17,7 +16,7 @@ _ungated_tools: set[tuple[str, str]] = set()
 
 
 async def lacks_approval(transport: Transport[Any], task_path: str, tool: str, call_id: str) -> bool:
-    """Whether the node has offered a call that nobody approved. A 0.4.0 node has no timeline, so it cannot tell."""
+    """Whether the node has offered a call that nobody approved."""
     number = _call_number(call_id)
     if (task_path, f"tool {tool}", number) in _approved_calls:
         return False
@@ -26,12 +25,7 @@ async def lacks_approval(transport: Transport[Any], task_path: str, tool: str, c
             cache.clear()
     subject = cursor = None
     while True:
-        try:
-            page = await transport.get(f"{task_path}/timeline", limit=PAGE_EVENTS, cursor=cursor)
-        except ApiError as error:
-            if error.code == "not_found":
-                return False
-            raise
+        page = await transport.get(f"{task_path}/timeline", limit=PAGE_EVENTS, cursor=cursor)
         approvals = [event for event in page["events"] if (event["kind"], event["state"]) == ("approval", "succeeded")]
         approved = {(task_path, event["subject"], _call_number(event["id"])) for event in approvals}
         _approved_calls.update(approved)

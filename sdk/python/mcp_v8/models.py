@@ -6,12 +6,8 @@ import warnings
 from datetime import datetime
 from typing import Annotated, Any
 
-from pydantic import BeforeValidator, Field, model_validator
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_validator
 
-from ._base_models import Image as Image
-from ._base_models import Model as Model
-from ._base_models import Purged as Purged
-from ._base_models import RunWarning as RunWarning
 from .options import Budget
 from .records import (
     AgentOutput,
@@ -34,6 +30,30 @@ Contents = Annotated[bytes, BeforeValidator(lambda data: base64.b64decode(data["
 PYTHON_FRAME = re.compile(r'^[ |]+File "', re.MULTILINE)
 # A line of a stack trace, without the punctuation that separates it from the error's properties.
 STACK_FRAME = re.compile(r"\n +(?:at |\.\.\. \d+ lines matching ).*?(?=(?: {|,)?$)", re.MULTILINE)
+
+
+class Model(BaseModel):
+    model_config = ConfigDict(extra="allow", frozen=True, defer_build=True, serialize_by_alias=True)
+
+
+class Image(Model):
+    media_type: str
+    base64: str
+
+    @property
+    def data(self) -> bytes:
+        return base64.b64decode(self.base64)
+
+
+class Purged(Model):
+    sessions: int
+    heaps: int
+    freed_bytes: int
+    retained_heaps: int
+
+
+class RunWarning(UserWarning):
+    """The server's warning about a value that is returned without its `Run`, for example that JSON lost part of it."""
 
 
 class Failure(Model):

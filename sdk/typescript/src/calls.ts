@@ -46,11 +46,7 @@ export async function answer(transport: Transport, tools: Tools, call: Call, ori
     result = await invoke(tools[call.tool], call.arguments, { ...context, call_id: call.call_id }, origin.authorize).finally(onReturn);
   } catch (thrown) {
     if (!(thrown instanceof ArgumentsError)) return post(failure(describe(thrown)));
-    return post({ ...failure(thrown.message), invalid_arguments: true }).catch((error) => {
-      // An older node refuses the field.
-      if (error instanceof InvalidRequestError) return post(failure(`invalid arguments: ${thrown.message}`));
-      throw error;
-    });
+    return post({ ...failure(thrown.message), invalid_arguments: true });
   }
   try {
     await post({ result });

@@ -68,7 +68,7 @@ export class Claim {
     const approvalId = await findApproval(this.#transport, this.#taskId, tool, call_id).catch((cause) => {
       throw new Error("the call was not run, because its approval could not be read", { cause });
     });
-    if (approvalId === null && needsApproval) throw new Error(UNAPPROVED);
+    if (!approvalId && needsApproval) throw new Error(UNAPPROVED);
     // A later attempt has its own approval.
     if (approvalId && attempt === 1 && vetoes.includes(approvalId)) {
       throw new Error("the call was not run, because a person denied it");

@@ -23,10 +23,8 @@ export function keyHeader(): Record<string, string> {
 
 /** Encodes labels as the filter of a list. */
 export function selector(labels: Labels = {}): string | undefined {
-  const pairs = entriesOf(labels, "labels").map(([name, value]) => `${name}=${value}`);
-  // A 0.4.0 node rejects the JSON form, so it is used only for labels that the list cannot express.
-  if (Object.keys(labels).some((name) => name.includes("=")) || pairs.some((pair) => pair.includes(","))) return JSON.stringify(labels);
-  return pairs.join(",") || undefined;
+  const entries = entriesOf(labels, "labels").map(([name, value]) => [name, String(value)]);
+  return entries.length > 0 ? JSON.stringify(Object.fromEntries(entries)) : undefined;
 }
 
 /** Checks the contents of the file or stream `name`. Callers in JavaScript can pass any value. */
@@ -68,7 +66,7 @@ export function decodeRun(run: Run): RunResult {
 }
 
 /** Renders an error with its causes and fields, which are part of `stack`. */
-export function failureText({ name, message, stack, hint }: Failure): string {
+function failureText({ name, message, stack, hint }: Failure): string {
   const headline = !stack?.includes(message) && `${name}: ${message}`;
   return [headline, stack, hint && `Hint: ${hint}`].filter(Boolean).join("\n");
 }

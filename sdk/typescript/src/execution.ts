@@ -97,7 +97,7 @@ export async function execute(transport: Transport, fields: object, tools: Tools
     try {
       return await follow();
     } catch (error) {
-      // On a 0.4.0 node, an idempotency key does not protect the side effects of a run that was not committed.
+      // The idempotency key alone is not enough, because a `--stateless` node forgets its keys when it stops.
       if (isTransient(error) && (hasCalled || (path && !repeatable))) return undefined;
       throw error;
     } finally {

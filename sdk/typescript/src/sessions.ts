@@ -1,7 +1,7 @@
 import { CodeTool, type CodeToolOptions, decidesOwnApprovals } from "./code-tool.ts";
 import { type Definition, fetchDefinition } from "./description.ts";
 import { checkContents, keyHeader, segment, withKey } from "./encoding.ts";
-import { ConflictError, InvalidRequestError } from "./errors.ts";
+import { ConflictError } from "./errors.ts";
 import type { KeptProcess } from "./records.ts";
 import { Runner } from "./runner.ts";
 import { declarations, mergeTools, refuseApprovalOption, type Tools } from "./tools.ts";
@@ -71,7 +71,7 @@ export class Session extends Runner {
 
   /** Returns to the state after a number of runs, or to a heap. -1 undoes the last run. */
   async reset(to: number | string): Promise<void> {
-    const target = typeof to === "number" ? await this.#countFromStart(to) : { heap: to };
+    const target = typeof to === "number" ? { commit: to } : { heap: to };
     // A repeat would discard the runs that other clients have made meanwhile.
     await this.transport.post(`${this.#path}/reset`, target, { query: { session_id: this.id }, repeatable: false });
   }
@@ -99,15 +99,6 @@ export class Session extends Runner {
   #definition({ limits, tools }: CodeToolOptions): Promise<Definition> {
     const fields = { ...limits, language: this.language, session: this.name, session_id: this.id };
     return fetchDefinition(this.transport, fields, declarations(mergeTools(this.tools, tools ?? {})));
-  }
-
-  /** A 0.4.0 node does not accept a negative number. */
-  async #countFromStart(commit: number): Promise<{ commit: number; if_heap?: string }> {
-    if (!(commit < 0)) return { commit };
-    const { commits, heap } = await this.info();
-    if (commits + commit >= 0) return { commit: commits + commit, if_heap: heap };
-    const detail = `${commit} is before the start; the session's last run is number ${commits}`;
-    throw new InvalidRequestError({ code: "invalid_request", status: 400, field: "commit", detail });
   }
 }
 

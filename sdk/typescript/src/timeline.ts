@@ -1,7 +1,6 @@
 // Finds the approval of a call in a task's timeline, which is the only record of closed approvals.
 
 import { segment } from "./encoding.ts";
-import { ApiError } from "./errors.ts";
 import { exclusively } from "./queue.ts";
 import type { Transport } from "./transport.ts";
 
@@ -21,18 +20,16 @@ const approvedCalls = new Map<string, string>();
 /** The tools that a task has called without an approval. Their later calls are looked up on only one page. */
 const ungatedTools = new Set<string>();
 
-/** Returns the id of the approval that let a call through, null if there is none, and undefined on a 0.4.0 node. */
-export function findApproval(transport: Transport, taskId: string, tool: string, callId: string): Promise<string | null | undefined> {
+/** Returns the id of the approval that let a call through, if there is one. */
+export function findApproval(transport: Transport, taskId: string, tool: string, callId: string): Promise<string | undefined> {
   const toolKey = `${taskId} ${tool}`;
   const cached = (subject: string) => approvedCalls.get(callKey(taskId, subject, callId));
   return exclusively(`timeline ${taskId}`, undefined, async () => {
     if (approvedCalls.size > CACHE_ENTRIES_MAX) approvedCalls.clear();
     if (ungatedTools.size > CACHE_ENTRIES_MAX) ungatedTools.clear();
     if (cached(`tool ${tool}`)) return cached(`tool ${tool}`);
-    let hasTimeline = false;
     let subject: string | undefined;
     for await (const events of pages(transport, taskId)) {
-      hasTimeline = true;
       for (const event of events.filter(isApproval)) approvedCalls.set(callKey(taskId, event.subject, event.id), approvalIdOf(event));
       // The subject has the code's spelling of the name.
       subject ??= events.find((event) => event.id === `call-${callNumber(callId)}`)?.subject;
@@ -40,7 +37,7 @@ export function findApproval(transport: Transport, taskId: string, tool: string,
       if (ungatedTools.has(toolKey)) break;
     }
     ungatedTools.add(toolKey);
-    return hasTimeline ? null : undefined;
+    return undefined;
   });
 }
 
@@ -55,31 +52,25 @@ export async function approvedCallState(transport: Transport, taskId: string, ap
   return undefined;
 }
 
-/** Returns those of the ids that no approval of the task has had. Without a timeline, none is known to be wrong. */
+/** Returns those of the ids that no approval of the task has had. */
 export async function unrecordedApprovals(transport: Transport, taskId: string, approvalIds: string[]): Promise<string[]> {
   const unrecorded = new Set(approvalIds);
-  let hasTimeline = false;
   for await (const events of pages(transport, taskId)) {
-    hasTimeline = true;
     for (const event of events) if (event.kind === "approval") unrecorded.delete(approvalIdOf(event));
     if (unrecorded.size === 0) break;
   }
-  return hasTimeline ? [...unrecorded] : [];
+  return [...unrecorded];
 }
 
-/** Yields the newest events first. A 0.4.0 node has no timeline. */
+/** Yields the newest events first. */
 async function* pages(transport: Transport, taskId: string): AsyncGenerator<TimelineEvent[]> {
   const path = `/api/tasks/${segment(taskId)}/timeline`;
   let cursor: string | undefined;
-  try {
-    do {
-      const page = await transport.get<{ events: TimelineEvent[]; next_cursor?: string }>(path, { limit: PAGE_EVENTS, cursor });
-      yield page.events.reverse();
-      cursor = page.next_cursor;
-    } while (cursor);
-  } catch (error) {
-    if (!(error instanceof ApiError && error.code === "not_found")) throw error;
-  }
+  do {
+    const page = await transport.get<{ events: TimelineEvent[]; next_cursor?: string }>(path, { limit: PAGE_EVENTS, cursor });
+    yield page.events.reverse();
+    cursor = page.next_cursor;
+  } while (cursor);
 }
 
 function isApproval({ kind, state }: TimelineEvent): boolean {

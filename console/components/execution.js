@@ -1,7 +1,7 @@
 // Runs code and shows its output as it arrives. The playground and the notebook share this.
 
 import { path } from "../lib/address.js";
-import { post, withSessionId } from "../lib/api.js";
+import { post } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { follow } from "../lib/stream.js";
 import { button } from "./actions.js";
@@ -88,7 +88,7 @@ export function runButtonFor(scope, run) {
  */
 export async function execute(body, { owner, signal, log, stopSlot }) {
   const options = { query: { owner }, headers: { Prefer: "respond-async" }, signal };
-  let execution = await withSessionId(body.session_id, (id) => post("/api/exec", { ...body, session_id: id }, options));
+  let execution = await post("/api/exec", body, options);
   const base = path`/api/executions/${execution.execution_id}`;
   fill(stopSlot, button("Stop", () => post(`${base}/cancel`, undefined, { query: { owner } }), { icon: "stop", kind: "small" }));
   try {

@@ -86,7 +86,7 @@ const sendQueue = coalesced(async () => {
     let count = 0;
     for (let bytes = 0; count < Math.min(queue.length, TEXTS_MAX) && bytes + queue[count].bytes <= TOTAL_BYTES_MAX; count++) bytes += queue[count].bytes;
     const batch = queue.splice(0, count);
-    // The source is readable too, so a failure is not reported. A 0.3.0 node lacks the route.
+    // The source is readable too, so a failure is not reported.
     const reply = await post("/api/markdown", { texts: batch.map(({ text }) => text.toWellFormed()) }, { isRead: true }).catch(() => undefined);
     for (const [index, { resolve }] of batch.entries()) resolve(reply?.documents[index].nodes);
   }

@@ -229,7 +229,7 @@ export async function requestOptional(path, options) {
   try {
     return await request(path, options);
   } catch (error) {
-    if (hasCode(error, "not_found", "not_durable", "sessions_off", "older_member", "model_unavailable")) return undefined;
+    if (hasCode(error, "not_durable", "sessions_off", "model_unavailable")) return undefined;
     throw error;
   }
 }
@@ -241,13 +241,4 @@ export async function requestOptional(path, options) {
  */
 export function post(path, json, options) {
   return request(path, { method: "POST", json, ...options });
-}
-
-/**
- * Sends a write with its session's id, or without it if a cluster that is being upgraded refuses the id.
- * @param {string | undefined} sessionId
- * @param {(sessionId?: string) => Promise<Json>} write
- */
-export function withSessionId(sessionId, write) {
-  return write(sessionId).catch((error) => (sessionId && hasCode(error, "older_member") ? write() : Promise.reject(error)));
 }

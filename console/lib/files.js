@@ -1,7 +1,7 @@
 // Moves files between the browser and the API.
 
 import { path } from "./address.js";
-import { exchange, randomId, request, withSessionId } from "./api.js";
+import { exchange, randomId, request } from "./api.js";
 import { h } from "./dom.js";
 
 /**
@@ -22,7 +22,7 @@ export function filePath(session, file, route = "files") {
  * @param {{ sessionId?: string, signal?: AbortSignal }} options `sessionId` makes the upload fail if the session was deleted.
  */
 export function upload({ name, owner }, file, contents, { sessionId, signal }) {
-  return withSessionId(sessionId, (id) => request(filePath(name, file), { method: "PUT", query: { owner, session_id: id }, body: contents, idempotencyKey: randomId(), signal }));
+  return request(filePath(name, file), { method: "PUT", query: { owner, session_id: sessionId }, body: contents, idempotencyKey: randomId(), signal });
 }
 
 /**

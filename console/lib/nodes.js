@@ -1,16 +1,16 @@
 // The nodes of the cluster.
 
-import { requestOptional } from "./api.js";
+import { request } from "./api.js";
 
 const ALTERNATIVES_MAX = 5;
 
 /**
- * The live nodes, starting with the one that answered. The list is empty if that node runs 0.3.0.
+ * The live nodes, starting with the one that answered.
  * @param {AbortSignal} signal
  */
 export async function readNodes(signal) {
   /** @type {{ nodes: NodeAddress[], answered_by?: string }} */
-  const { nodes, answered_by } = (await requestOptional("/api/nodes", { signal })) ?? { nodes: [] };
+  const { nodes, answered_by } = await request("/api/nodes", { signal });
   return [...nodes.filter(({ name }) => name === answered_by), ...nodes.filter(({ name, alive }) => alive && name !== answered_by)];
 }
 

@@ -90,8 +90,7 @@ function composer(id) {
   const picker = imagePicker();
   const submit = async () => {
     const images = await Promise.all(picker.files().map(async (file) => ({ base64: await toBase64(file) })));
-    // A 0.3.0 node behind the same address rejects these fields.
-    await sendMessage(id, text.value, { interrupt: interrupt.checked || undefined, images: images.length ? images : undefined });
+    await sendMessage(id, text.value, { interrupt: interrupt.checked, images });
     text.value = "";
     picker.clear();
     interrupt.checked = false;

@@ -80,7 +80,7 @@ pub async fn events(
     Ok(Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE).text("keep-alive")))
 }
 
-/// Whether a request asks for an event stream. A client that also accepts JSON gets JSON, as in earlier releases.
+/// Whether a request asks for an event stream. A client that also accepts JSON gets JSON.
 pub fn wants_stream(headers: &HeaderMap) -> bool {
     let accept = headers
         .get(header::ACCEPT)

@@ -15,7 +15,7 @@ pub struct Prefer {
     pub respond_async: bool,
     /// With `respond_async`, how long to wait for the result before responding without it.
     pub wait: Option<Duration>,
-    /// Add `model_reply` to the response. Older nodes ignore a preference, while they would reject a request field.
+    /// Add `model_reply` to the response.
     pub model_reply: bool,
 }
 

@@ -112,11 +112,6 @@ async fn check_session(server: &Server, session: &str, port: u16) -> anyhow::Res
     let reply = timeout(RESPONSE_TIMEOUT, request).await;
     let reply = reply.map_err(|_| NoResponse)??;
     if !reply.status.is_success() {
-        let problem = serde_json::from_slice::<serde_json::Value>(&reply.body);
-        anyhow::ensure!(
-            !problem.is_ok_and(|problem| problem["code"] == "not_found"),
-            "the server runs an older version, which cannot forward ports; upgrade it"
-        );
         return Err(Refused(reply).into());
     }
     let ProcessListBody { processes } = parse(&reply)?;

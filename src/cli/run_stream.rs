@@ -18,7 +18,7 @@ use super::http_client::{self, ConnectionLost, Refused, Reply};
 use super::report::Report;
 use super::terminal;
 
-/// The request header that asks `/api/exec` for events. An older node ignores it and responds with JSON.
+/// The request header that asks `/api/exec` for events.
 pub const ACCEPT_EVENTS: (&str, &str) = ("accept", "text/event-stream");
 
 /// The request header that says whether a retry may repeat the side effects of a lost run.

@@ -279,7 +279,6 @@ impl Sessions {
         let from = from.map_or(String::new(), |from| {
             format!("&from={}", percent_encode(&from))
         });
-        // Older servers reject these parameters, so they are sent only when needed.
         let only = only.map_or(String::new(), |only| {
             format!("&path={}", percent_encode(&only))
         });

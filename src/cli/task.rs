@@ -241,7 +241,7 @@ impl Tasks {
         limit: usize,
     ) -> anyhow::Result<Exit> {
         let mut filter = String::new();
-        let labels = (!labels.is_empty()).then(|| label_filter(labels));
+        let labels = (!labels.is_empty()).then(|| serde_json::Value::from_iter(labels).to_string());
         for (name, value) in filters.into_iter().chain([("labels", labels)]) {
             if let Some(value) = value {
                 filter.push_str(&format!("&{name}={}", percent_encode(&value)));
@@ -369,21 +369,5 @@ impl Tasks {
             write_details(task, out)?;
             writeln!(out, "console   {address}")
         })
-    }
-}
-
-/// Formats the `labels` parameter. Releases before 0.5.0 reject JSON, so only labels with a comma use it.
-fn label_filter(labels: Vec<(String, String)>) -> String {
-    let pairs: Vec<_> = labels
-        .iter()
-        .map(|(name, value)| format!("{name}={value}"))
-        .collect();
-    if pairs.iter().any(|pair| pair.contains(',')) {
-        labels
-            .into_iter()
-            .collect::<serde_json::Value>()
-            .to_string()
-    } else {
-        pairs.join(",")
     }
 }

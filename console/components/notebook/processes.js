@@ -68,7 +68,7 @@ export function processList(session) {
       element.hidden = !processes.length;
       isStale = false;
     } catch (error) {
-      isStale = !hasCode(error, "session_not_found", "not_found");
+      isStale = !hasCode(error, "session_not_found");
       if (isStale) showErrorIn(note)(error);
       else element.hidden = true;
     }

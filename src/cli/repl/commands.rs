@@ -216,15 +216,10 @@ impl Repl {
     }
 
     async fn list_variables(&self) -> anyhow::Result<()> {
-        let list = match self
-            .read::<VariableListBody>(&self.session, "/variables")
-            .await
-        {
-            Err(error) if has_code(&error, "not_found") => {
-                bail!(".vars needs a node of release 0.4.0 or later")
-            }
-            list => list?.unwrap_or_default(),
-        };
+        let list: VariableListBody = self
+            .read(&self.session, "/variables")
+            .await?
+            .unwrap_or_default();
         let table = Table::default()
             .text("NAME", list.variables.iter().map(|row| row.name.clone()))
             .text("VALUE", list.variables.iter().map(|row| row.text.clone()));

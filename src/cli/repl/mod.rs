@@ -1,8 +1,8 @@
 //! `mcp-v8 repl`: an interactive prompt for a session.
 //!
 //! The REPL is a client of the HTTP API, also when its node runs in the same process. It tries another node only
-//! if a run cannot have started: on older nodes, an idempotency key does not protect the external calls of a lost
-//! run. The key only lets a node forward the run again where the node knows that to be safe.
+//! if a run cannot have started. Its idempotency key only lets a node forward the run again where the node knows that
+//! to be safe.
 
 mod client;
 mod commands;

@@ -1,7 +1,6 @@
 //! Sets up logging and, through the `traces` module, trace export.
 
 mod log_writer;
-mod targets;
 mod traces;
 
 use std::io;
@@ -34,7 +33,7 @@ pub fn start(
         .filter(|configured| !configured.is_empty());
     let filter = configured
         .map(with_quiet_libraries)
-        .and_then(|configured| EnvFilter::try_new(targets::translate(&configured)).ok())
+        .and_then(|configured| EnvFilter::try_new(configured).ok())
         .unwrap_or_else(|| {
             // rmcp's worker logs each refused handshake, even if the next transport succeeds.
             EnvFilter::new(format!(

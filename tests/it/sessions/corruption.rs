@@ -96,7 +96,7 @@ async fn corrupt_image_falls_back_to_deltas() {
             let mut command = program();
             command.args(["--http-port", "0", "--log-format", "json"]);
             command.arg("--directory-path").arg(path);
-            command.env("RUST_LOG", "mcp_v8::service::sessions=debug");
+            command.env("RUST_LOG", "mcp_v8_sessions=debug");
             Node::spawn(command, 1).await
         };
         let node = start().await;

@@ -25,7 +25,7 @@ class SessionTests(PythonTest):
             self.assertEqual(node.client.result("number", session=f"s{number}"), number)
             return int(re.search(rb"^mcp_v8_session_warm_bytes (\d+)", node.client.call("/metrics"), re.M)[1])
 
-        with PythonNode("--verify-states=true", environment={"RUST_LOG": "mcp_v8_service::sessions=debug"}) as node:
+        with PythonNode("--verify-states=true", environment={"RUST_LOG": "mcp_v8_sessions=debug"}) as node:
             for number in range(3):
                 node.client.result("number = input", input=number, session=f"s{number}")
             # The second delta makes an image due, which the restore then reads.

@@ -236,10 +236,10 @@ class Subject:
     def maintain(self) -> None:
         node = self.node
         with self.phase("Listing 20,000 sessions by last use"):
-            after = ""
+            cursor = ""
             for _ in range(20):
-                page = request(node, f"/api/sessions?order=recent&limit=1000{after}")
-                after = f"&after={page['next_after']}" if page.get("next_after") else ""
+                page = request(node, f"/api/sessions?order=recent&limit=1000{cursor}")
+                cursor = f"&cursor={page['next_cursor']}" if page.get("next_cursor") else ""
         with self.phase("A search for a rare word"):
             assert request(node, f"/api/sessions?search={self.session_with_task[5:]}")["sessions"]
         with self.phase("A snapshot"):

@@ -210,11 +210,11 @@ function answerForm(schema, answer) {
 async function completeApprovals(approvals, signal) {
   /** @type {Map<string, Approval>} */
   const found = new Map();
-  for (let pages = 0, after; found.size < approvals.length && pages < APPROVAL_PAGES_MAX && (after || !pages); pages++) {
-    /** @type {{ approvals: Approval[], next?: string }} */
-    const page = await request("/api/approvals", { query: { after, limit: 1000 }, signal });
+  for (let pages = 0, cursor; found.size < approvals.length && pages < APPROVAL_PAGES_MAX && (cursor || !pages); pages++) {
+    /** @type {{ approvals: Approval[], next_cursor?: string }} */
+    const page = await request("/api/approvals", { query: { cursor, limit: 1000 }, signal });
     for (const it of page.approvals) if (it.task_id === approvals[0].task_id) found.set(it.approval_id, it);
-    after = page.next;
+    cursor = page.next_cursor;
   }
   return approvals.map((approval) => found.get(approval.approval_id) ?? approval);
 }

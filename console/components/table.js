@@ -48,13 +48,12 @@ export function table(label, columns, rows) {
  * @param {string} options.label
  * @param {string} options.path
  * @param {Query} [options.query]
- * @param {string} options.cursor The name of the parameter that selects a page.
- * @param {(page: Json) => [T[], string | undefined]} options.read Returns a page's rows and the next cursor.
+ * @param {(page: Json) => T[]} options.read Returns a page's rows.
  * @param {Column<T>[]} options.columns
  * @param {Child} options.empty
  * @param {AbortSignal} options.signal
  */
-export function pagedList({ label, path, query, cursor, read, columns, empty, signal }) {
+export function pagedList({ label, path, query, read, columns, empty, signal }) {
   const rows = liveTable(label, columns);
   const content = h("div", "", loading());
   /** The cursor of each page after the first, up to the current one. @type {string[]} */
@@ -69,12 +68,12 @@ export function pagedList({ label, path, query, cursor, read, columns, empty, si
 
   /** @param {Json} page */
   function show(page) {
-    const [items, after] = read(page);
-    nextCursor = after;
+    const items = read(page);
+    nextCursor = page.next_cursor;
     rows.update(items);
-    pager.hidden = !after && !cursors.length;
+    pager.hidden = !nextCursor && !cursors.length;
     previous.disabled = !cursors.length;
-    next.disabled = !after;
+    next.disabled = !nextCursor;
     position.textContent = `Page ${cursors.length + 1}`;
     if (!items.length) fill(content, pager.hidden ? empty : h("p", "loading", "Nothing on this page matches."));
     else if (!content.contains(rows.element)) fill(content, rows.element);
@@ -86,7 +85,7 @@ export function pagedList({ label, path, query, cursor, read, columns, empty, si
     nextCursor = undefined;
     pageReader.abort();
     pageReader = new AbortController();
-    const pageQuery = { ...query, limit: PAGE_ROWS, [cursor]: cursors.at(-1) };
+    const pageQuery = { ...query, limit: PAGE_ROWS, cursor: cursors.at(-1) };
     followList(path, { query: pageQuery, signal: AbortSignal.any([signal, pageReader.signal]) }, show).catch(showErrorIn(content));
   }
 

@@ -27,9 +27,9 @@ async function readList(name, filter, signal) {
     const page = await requestOptional(`/api/${name}`, { query: { ...filter, ...position, limit: ITEMS_MAX }, signal });
     if (!page) break;
     items.push(...page[name]);
-    position = page.next_cursor ? { cursor: page.next_cursor } : page.next && { after: page.next };
+    position = page.next_cursor && { cursor: page.next_cursor };
   }
-  return { items, isPartial: Boolean(position?.cursor ?? position?.after) };
+  return { items, isPartial: Boolean(position?.cursor) };
 }
 
 /**

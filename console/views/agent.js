@@ -207,10 +207,10 @@ export async function agentView(view) {
     const loaded = [];
     // A page can end early if its events are large.
     for (let next = after; next < last; ) {
-      /** @type {{ events: AgentEvent[], next_after?: number }} */
-      const page = await request(`${base}/log`, { query: { after: next, limit: last - next }, signal });
+      /** @type {{ events: AgentEvent[], next_cursor?: string }} */
+      const page = await request(`${base}/log`, { query: { cursor: next, limit: last - next }, signal });
       loaded.push(...page.events.filter((event) => event.seq <= last));
-      next = page.next_after ?? last;
+      next = Number(page.next_cursor ?? last);
     }
     if (shownAfter !== last) return;
     shownAfter = after;

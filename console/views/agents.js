@@ -61,8 +61,7 @@ export function agentsView({ root, query, signal, me }) {
     label: "Agents",
     path: "/api/agents",
     query: { status },
-    cursor: "cursor",
-    read: (page) => [/** @type {Agent[]} */ (page.agents), page.next_cursor],
+    read: (page) => /** @type {Agent[]} */ (page.agents),
     columns: [
       { title: "Agent", class: "primary", cell: agentLink },
       { title: "Status", cell: (agent) => badge(agentStatus(agent)) },

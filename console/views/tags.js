@@ -21,7 +21,7 @@ export function tagsView(view) {
     const empty = prefix
       ? emptyState("tag", "No matching tags", `No tag's name starts with “${prefix}”.`)
       : emptyState("tag", "No tags yet", withCode("Create one with `PUT /api/tags/NAME`."));
-    return pagedList({ label: "Tags", path: "/api/tags", query: { prefix }, cursor: "after", read: (page) => [page.tags, page.next_after], columns: COLUMNS, empty, signal });
+    return pagedList({ label: "Tags", path: "/api/tags", query: { prefix }, read: (page) => page.tags, columns: COLUMNS, empty, signal });
   });
   view.root.append(pageHeader("Tags", { summary: "Small JSON values and named heaps that all nodes share", actions: input }), results);
 }

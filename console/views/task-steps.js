@@ -103,14 +103,14 @@ export function stepsPanel(task, { query, signal, me }) {
   }
 
   const load = coalesced(async () => {
-    const page = await request(path`/api/tasks/${task.task_id}/steps`, { query: { before: pageEnd && pageEnd + 1, limit: STEPS_PER_PAGE }, signal });
+    const page = await request(path`/api/tasks/${task.task_id}/steps`, { query: { cursor: pageEnd && pageEnd + 1, limit: STEPS_PER_PAGE }, signal });
     steps = page.steps;
     const reason = count > 0 ? "The steps on this page are no longer retained." : "A task saves a step before a long wait or a call with side effects.";
     fill(status, steps.length === 0 && emptyState("layers", "No steps", reason));
     panes.hidden = count === 0;
     finder.hidden = count <= STEPS_PER_PAGE;
     stepNumber.max = String(count);
-    earlier.hidden = page.next_before === undefined;
+    earlier.hidden = page.next_cursor === undefined;
     later.hidden = pageEnd === undefined;
     showRows(foldWaits(steps.map(rowOf)));
     showSelection();

@@ -44,8 +44,7 @@ export async function usageView({ root, query, signal, me }) {
   const owners = pagedList({
     label: "Owners",
     path: "/api/owners",
-    cursor: "after",
-    read: (page) => [/** @type {Holding[]} */ (page.owners), page.next_after],
+    read: (page) => /** @type {Holding[]} */ (page.owners),
     columns: [
       { title: "Owner", class: "primary", cell: (it) => link("usage", it.owner, it.owner) },
       { title: "Sessions", class: "numeric", cell: (it) => link("sessions", it.owner, formatCount(it.sessions)) },

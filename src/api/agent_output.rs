@@ -114,9 +114,9 @@ fn to_sse_event(update: AgentUpdate) -> SseEvent {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct LogQuery {
-    /// Start after the event with this `seq`.
-    #[serde(alias = "cursor")]
-    after: Option<u64>,
+    /// The `next_cursor` of the previous page, or the `seq` of the event to start after.
+    #[param(value_type = Option<String>)]
+    cursor: Option<u64>,
     /// Maximum number of events to return: 100 by default, at most 1000.
     #[param(minimum = 1, maximum = 1000)]
     limit: Option<usize>,
@@ -140,7 +140,7 @@ pub async fn log(
     uri: Uri,
 ) -> Result<Json<AgentLog>, Problem> {
     let query: LogQuery = input::query(&uri)?;
-    let (after, limit) = (query.after.unwrap_or(0), query.limit.unwrap_or(LIST_LIMIT));
+    let (after, limit) = (query.cursor.unwrap_or(0), query.limit.unwrap_or(LIST_LIMIT));
     Ok(Json(state.agents.log(&caller, &id, after, limit).await?))
 }
 

@@ -39,9 +39,8 @@ pub fn routes() -> OpenApiRouter<Services> {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ListQuery {
-    /// The `next` of the previous page.
-    #[serde(alias = "cursor")]
-    after: Option<String>,
+    /// The `next_cursor` of the previous page.
+    cursor: Option<String>,
     /// Maximum number of approvals to return: 100 by default, at most 1000.
     #[param(minimum = 1, maximum = 1000)]
     limit: Option<usize>,
@@ -70,7 +69,7 @@ pub async fn list(
     uri: Uri,
 ) -> Result<Json<ApprovalListBody>, Problem> {
     let query = input::query::<ListQuery>(&uri)?;
-    let after = query.after.map(|it| approval_id("after", &it));
+    let after = query.cursor.map(|text| approval_id("cursor", &text));
     let (approvals, limit) = (&state.approvals, query.limit.unwrap_or(LIST_LIMIT));
     let page = approvals.list(&caller, after.transpose()?, limit).await?;
     let body = |approval: &Approval| ApprovalBody {
@@ -79,8 +78,7 @@ pub async fn list(
     };
     Ok(Json(ApprovalListBody {
         approvals: page.approvals.iter().map(body).collect(),
-        next_cursor: page.next.as_ref().map(ToString::to_string),
-        next: page.next.map(|id| id.to_string()),
+        next_cursor: page.next.map(|id| id.to_string()),
     }))
 }
 

@@ -11,6 +11,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use common::error_code::ErrorCode;
 use common::hint::HintName;
+use common::removed::RemovedName;
 use common::util::lenient::Lenient;
 use common::util::{json_text, reserved_key, text};
 use percent_encoding::percent_decode_str;
@@ -171,11 +172,22 @@ fn json_problem(error: &serde_json::Error, field: Option<String>) -> Problem {
 
 /// Rewords a serde error for callers, and adds the field name if the error lacks it.
 fn describe_parse_error(error: String, field: Option<&str>) -> String {
+    if let Some(removed) = removed_field(&error) {
+        return removed.to_string();
+    }
     let error = error.replace("unknown variant", "unknown value");
     match field {
         Some(field) if !error.contains(&format!("`{field}`")) => format!("`{field}`: {error}"),
         _ => error,
     }
+}
+
+/// Serde exposes an unknown field and the accepted ones only in its message.
+fn removed_field(error: &str) -> Option<RemovedName> {
+    let rest = error.strip_prefix("unknown field `")?;
+    let (name, expected) = rest.rsplit_once("`, expected ")?;
+    let accepted: Vec<_> = expected.split('`').skip(1).step_by(2).collect();
+    RemovedName::field(name, &accepted)
 }
 
 /// Refuses a URL that is not UTF-8. The parsers of queries replace invalid bytes, which would make different names equal.

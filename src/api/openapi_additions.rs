@@ -19,10 +19,9 @@ pub fn complete(document: &mut Value) {
     });
     components["parameters"]["session_id"]["schema"]["pattern"] = json!("^[0-9a-f]{32}$");
     flatten_agent_event(&mut components["schemas"]);
-    let annotated = document.clone();
     for (path, item) in members(&mut document["paths"]) {
         for (_, operation) in members(item) {
-            add_parameters(path, operation, &annotated);
+            add_parameters(path, operation);
             if let Some(body) = operation.get_mut("requestBody") {
                 describe_content(body);
             }
@@ -45,27 +44,11 @@ fn query_parameter(name: &str, description: &str) -> Value {
     json!({ "name": name, "in": "query", "description": description, "required": false, "schema": { "type": "string" } })
 }
 
-fn add_parameters(path: &str, operation: &mut Value, document: &Value) {
+fn add_parameters(path: &str, operation: &mut Value) {
     if !path.starts_with("/api/") {
         return;
     }
     let mut parameters = items(&operation["parameters"]);
-    let is_paged = operation
-        .pointer("/responses/200/content/application~1json/schema/$ref")
-        .and_then(Value::as_str)
-        .and_then(|reference| document.pointer(reference.strip_prefix('#')?))
-        .is_some_and(|schema| schema["properties"]["next_cursor"].is_object());
-    // In these lists, `cursor` is a serde alias of an older parameter.
-    if is_paged
-        && !parameters
-            .iter()
-            .any(|parameter| parameter["name"] == "cursor")
-    {
-        parameters.push(query_parameter(
-            "cursor",
-            "The `next_cursor` of the previous page.",
-        ));
-    }
     for parameter in &mut parameters {
         if parameter["name"] == "Idempotency-Key" {
             parameter["schema"] = json!({ "type": "string", "minLength": 1, "maxLength": 255 });

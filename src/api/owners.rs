@@ -121,9 +121,8 @@ pub(super) fn ms(time: SystemTime) -> u64 {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ListQuery {
-    /// The `next_after` of the previous page.
-    #[serde(alias = "cursor")]
-    after: Option<String>,
+    /// The `next_cursor` of the previous page.
+    cursor: Option<String>,
     /// Maximum number of owners to return: 100 by default, at most 1000.
     #[param(minimum = 1, maximum = 1000)]
     limit: Option<usize>,
@@ -134,9 +133,6 @@ pub struct ListQuery {
 pub struct OwnerListBody {
     /// The owners.
     owners: Vec<Holding>,
-    /// Pass this as `after` to get the next page. Absent on the last page.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_after: Option<String>,
     /// Pass as `cursor` to get the next page. Absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
@@ -166,10 +162,9 @@ pub async fn list(
         let detail = format!("limit must be 1 to {PAGE_ROWS_MAX}");
         return Err(Problem::invalid("limit", detail));
     }
-    let (owners, more) = state.holdings.list(query.after.as_deref(), limit).await?;
+    let (owners, more) = state.holdings.list(query.cursor.as_deref(), limit).await?;
     let last = owners.last().filter(|_| more);
     Ok(Json(OwnerListBody {
-        next_after: last.map(|last| last.owner.clone()),
         next_cursor: last.map(|last| last.owner.clone()),
         owners,
     }))

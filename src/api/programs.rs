@@ -53,9 +53,9 @@ pub struct SignalQuery {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct StepsQuery {
-    /// List only steps before this one. Default: the latest steps.
-    #[serde(alias = "cursor")]
-    before: Option<u64>,
+    /// The `next_cursor` of the previous page, or the number of the step to end before. Default: the latest steps.
+    #[param(value_type = Option<String>)]
+    cursor: Option<u64>,
     /// Maximum number of steps to return (default 100, at most 1000).
     #[param(minimum = 1, maximum = 1000)]
     limit: Option<usize>,
@@ -126,7 +126,7 @@ pub async fn steps(
     let (id, query) = (task_id(&id)?, input::query::<StepsQuery>(&uri)?);
     let steps = state
         .tasks
-        .steps(&caller, &id, query.before, query.limit.unwrap_or(100));
+        .steps(&caller, &id, query.cursor, query.limit.unwrap_or(100));
     Ok(Json(steps.await?.into()))
 }
 

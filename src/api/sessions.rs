@@ -78,9 +78,8 @@ pub struct ListQuery {
     /// Include each session's `history_bytes`.
     #[serde(default)]
     sizes: bool,
-    /// The `next_after` value of the previous page.
-    #[serde(alias = "cursor")]
-    after: Option<String>,
+    /// The `next_cursor` of the previous page.
+    cursor: Option<String>,
     /// Maximum number of sessions to return (default 100, at most 1000).
     #[param(minimum = 1, maximum = 1000)]
     limit: Option<usize>,
@@ -98,9 +97,10 @@ enum SessionOrder {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct LogQuery {
-    /// Where to start: the `next_from` value of the previous page, `head`, a heap, or a run number.
-    #[serde(alias = "cursor")]
+    /// Where the first page starts: `head`, a heap, or a run number. Cannot be combined with `cursor`.
     from: Option<String>,
+    /// The `next_cursor` of the previous page.
+    cursor: Option<String>,
     /// Maximum number of runs to return (default 20, at most 1000).
     #[param(minimum = 1, maximum = 1000)]
     limit: Option<usize>,
@@ -133,7 +133,7 @@ pub async fn list(
         labels: labels.transpose()?.unwrap_or_default(),
         is_recent_first: query.order == Some(SessionOrder::Recent),
         with_sizes: query.sizes,
-        after: query.after,
+        after: query.cursor,
         limit: query.limit.unwrap_or(LIST_LIMIT),
     };
     let page = sessions(&state)?.find_sessions(&caller, query);
@@ -178,7 +178,17 @@ pub async fn log(
 ) -> Result<Json<CommitListBody>, Problem> {
     let query: LogQuery = input::query(&uri)?;
     let sessions = sessions(&state)?;
-    let from = point(sessions, &caller, "from", query.from).await?;
+    let (field, start) = match (query.from, query.cursor) {
+        (Some(_), Some(_)) => {
+            return Err(Problem::from(wire::ValidationError::Both {
+                field: "from",
+                other: "cursor",
+            }));
+        }
+        (from, None) => ("from", from),
+        (None, cursor) => ("cursor", cursor),
+    };
+    let from = point(sessions, &caller, field, start).await?;
     let limit = query.limit.unwrap_or(LOG_LIMIT);
     let page = sessions.log(&caller, &name, from.unwrap_or(Point::Head), limit);
     let page = page.await?;

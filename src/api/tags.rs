@@ -56,9 +56,8 @@ pub struct ListQuery {
     prefix: String,
     /// Return only tags that point to this heap. Cannot be combined with `prefix`.
     heap: Option<String>,
-    /// The `next_after` of the previous page.
-    #[serde(alias = "cursor")]
-    after: Option<String>,
+    /// The `next_cursor` of the previous page.
+    cursor: Option<String>,
     /// Maximum number of tags to return: 100 by default, at most 1000.
     #[param(minimum = 1, maximum = 1000)]
     limit: Option<usize>,
@@ -106,7 +105,7 @@ pub async fn list(
     let filter = Filter {
         prefix: &query.prefix,
         heap: heap.map_err(ValidationError::from)?,
-        after: query.after.as_deref(),
+        after: query.cursor.as_deref(),
     };
     let page = state.tags.list(&caller, filter, limit, freshness).await?;
     Ok(Json(page.into()))

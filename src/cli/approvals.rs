@@ -55,7 +55,7 @@ pub async fn approvals(args: ApprovalsArgs) -> anyhow::Result<Exit> {
     let mut open = ApprovalListBody::default();
     let listed = server.pages("/api/approvals?limit=1000", |page: ApprovalListBody| {
         open.approvals.extend(page.approvals);
-        page.next
+        page.next_cursor
     });
     if let Some(refused) = listed.await? {
         return Ok(refused);

@@ -41,15 +41,15 @@ impl Server {
         list: &str,
         mut take: impl FnMut(P) -> Option<String>,
     ) -> anyhow::Result<Option<Exit>> {
-        let mut after = String::new();
+        let mut cursor = String::new();
         loop {
-            let path = format!("{list}{after}");
+            let path = format!("{list}{cursor}");
             let reply = http_client::call(&self.url, &path, None).await?;
             if !reply.status.is_success() {
                 return report_refusal(&reply).map(Some);
             }
             match take(parse(&reply)?) {
-                Some(next) => after = format!("&after={}", percent_encode(&next)),
+                Some(next) => cursor = format!("&cursor={}", percent_encode(&next)),
                 None => return Ok(None),
             }
         }

@@ -170,7 +170,6 @@ impl Sessions {
     async fn list(&self, prefix: &str) -> anyhow::Result<Exit> {
         let mut all = SessionListBody {
             sessions: Vec::new(),
-            next_after: None,
             next_cursor: None,
         };
         let path = format!(
@@ -179,7 +178,7 @@ impl Sessions {
         );
         let take = |page: SessionListBody| {
             all.sessions.extend(page.sessions);
-            page.next_after
+            page.next_cursor
         };
         if let Some(refused) = self.server.pages(&path, take).await? {
             return Ok(refused);

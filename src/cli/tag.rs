@@ -129,7 +129,6 @@ pub async fn tag(args: TagArgs) -> anyhow::Result<Exit> {
 async fn list(server: &Server, prefix: &str, heap: Option<&str>) -> anyhow::Result<Exit> {
     let mut all = TagListBody {
         tags: Vec::new(),
-        next_after: None,
         next_cursor: None,
     };
     let which = match heap {
@@ -138,7 +137,7 @@ async fn list(server: &Server, prefix: &str, heap: Option<&str>) -> anyhow::Resu
     };
     let take = |page: TagListBody| {
         all.tags.extend(page.tags);
-        page.next_after
+        page.next_cursor
     };
     let path = format!("/api/tags?limit={PAGE}&{which}");
     if let Some(refused) = server.pages(&path, take).await? {

@@ -110,14 +110,15 @@ pub async fn task(args: TaskArgs) -> anyhow::Result<Exit> {
         TaskCommand::Steps { task, before } => {
             let path = path(
                 &task,
-                &format!("/steps?before={}", before.unwrap_or(u64::MAX)),
+                &format!("/steps?cursor={}", before.unwrap_or(u64::MAX)),
             );
             let reply = http_client::call(&client.server.url, &path, None).await?;
             match reply.status.is_success() {
                 true => {
                     let page: StepListBody = parse(&reply)?;
                     let note = page
-                        .next_before
+                        .next_cursor
+                        .as_ref()
                         .map(|step| format!("(use --before {step} to show earlier steps)"));
                     let table = || lists::steps(&page.steps).note(note);
                     client.server.print_list(&page, table, write_steps)

@@ -171,7 +171,7 @@ pub fn write_details(task: &TaskBody, out: &mut dyn io::Write) -> io::Result<()>
 }
 
 pub fn write_steps(page: &StepListBody, out: &mut dyn io::Write) -> io::Result<()> {
-    if let Some(first) = page.next_before {
+    if let Some(first) = &page.next_cursor {
         writeln!(out, "(use --before {first} to show earlier steps)")?;
     }
     for step in &page.steps {

@@ -4,6 +4,7 @@ use agents::projects::DiffBase;
 use agents::{Agents, Error};
 use common::caller::Caller;
 use common::error_code::CallerError as _;
+use common::removed::RemovedName;
 use rmcp::ErrorData;
 use rmcp::model::{CacheScope, ReadResourceResult, ResourceContents, ResourceTemplate};
 use serde_json::json;
@@ -23,10 +24,10 @@ pub(super) fn templates() -> [ResourceTemplate; 4] {
     [
         ("", "agent", JSON, "An agent's status, usage and answer."),
         (
-            "/log{?after}",
+            "/log{?cursor}",
             "agent log",
             JSON,
-            "A page of an agent's messages, turns and tool results. `next_after` is the `after` of the next page.",
+            "A page of an agent's messages, turns and tool results. `next_cursor` is the `cursor` of the next page.",
         ),
         ("/report", "agent report", MARKDOWN, "An agent's request, summary, changed files, commands and cost."),
         ("/diff", "agent diff", DIFF, "An agent's changes, as a patch for `git apply`."),
@@ -53,10 +54,16 @@ pub(super) async fn read(
         |text: String, media_type| ResourceContents::text(text, uri).with_mime_type(media_type);
     let location = uri.strip_prefix(SCHEME).unwrap_or(uri);
     let (id, part) = location.split_once('/').unwrap_or((location, ""));
+    let parameter = part
+        .strip_prefix("log?")
+        .and_then(|query| query.split('=').next());
+    if let Some(removed) = parameter.and_then(|name| RemovedName::field(name, &["cursor"])) {
+        return Err(not_found(removed.to_string()));
+    }
     let log_after = match part {
         "log" => Some(0),
         _ => part
-            .strip_prefix("log?after=")
+            .strip_prefix("log?cursor=")
             .and_then(|it| it.parse().ok()),
     };
     let contents = match (part, log_after) {

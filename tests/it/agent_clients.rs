@@ -199,7 +199,7 @@ async fn mcp_offers_agents_only_with_a_model() {
         .expect("an id");
     for (part, expected) in [
         ("", "idle"),
-        ("/log?after=1", "Written."),
+        ("/log?cursor=1", "Written."),
         ("/report", "a.txt"),
         ("/diff", "+new"),
     ] {
@@ -215,10 +215,16 @@ async fn mcp_offers_agents_only_with_a_model() {
     let unknown = mcp(
         &node,
         "resources/read",
-        json!({"uri": format!("agent://{id}/log?after=x")}),
+        json!({"uri": format!("agent://{id}/log?cursor=x")}),
     )
     .await;
     assert!(unknown["error"].is_object(), "{unknown}");
+    let uri = format!("agent://{id}/log?after=1");
+    let removed = mcp(&node, "resources/read", json!({"uri": uri})).await;
+    assert!(
+        removed["error"].to_string().contains("`cursor`"),
+        "{removed}"
+    );
 
     call_tool(
         &node,

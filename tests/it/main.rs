@@ -39,6 +39,7 @@ mod node_modules;
 mod packages;
 mod processes;
 mod python;
+mod removed_names;
 mod sandbox;
 mod sessions;
 mod stop;

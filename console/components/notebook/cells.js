@@ -143,13 +143,13 @@ export function cellList(session) {
   /** @param {number} run */
   async function loadPageWith(run) {
     const { heap, commits } = session.latest;
-    /** @type {(last: number) => Promise<{ commits: Commit[], next_from?: string }>} */
+    /** @type {(last: number) => Promise<{ commits: Commit[], next_cursor?: string }>} */
     const read = (last) => request(path`/api/sessions/${name}/log`, { query: { from: last < commits ? last : heap, limit: RUNS_PER_PAGE, pictures: true, owner }, signal });
     let page = await read(run + RUNS_PER_PAGE / 2);
     // A page of large runs ends early.
-    if (page.next_from && (page.commits.at(-1)?.number ?? 0) > run) page = await read(run);
+    if (page.next_cursor && (page.commits.at(-1)?.number ?? 0) > run) page = await read(run);
     shown = { first: page.commits.at(-1)?.number ?? 0, last: page.commits[0]?.number ?? 0, head: heap };
-    earlier.hidden = !page.next_from;
+    earlier.hidden = !page.next_cursor;
     later.hidden = shown.last >= commits;
     showEntries(page.commits.toReversed());
     fill(message, !page.commits.length && emptyState("code", "No runs yet", "Each run continues with the variables and files of the one before it."));

@@ -266,7 +266,6 @@ impl Agents {
         let events = entries.into_iter().zip(after + 1..);
         Ok(AgentLog {
             events: events.filter_map(|(it, seq)| it.render(seq)).collect(),
-            next_after: (last < record.events).then_some(last),
             next_cursor: (last < record.events).then(|| last.to_string()),
         })
     }

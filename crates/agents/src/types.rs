@@ -381,9 +381,6 @@ pub struct AgentToolCall {
 pub struct AgentLog {
     /// The events.
     pub events: Vec<AgentEvent>,
-    /// The `after` of the next page, if more events exist.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub next_after: Option<u64>,
     /// Pass as `cursor` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,

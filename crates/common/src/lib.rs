@@ -9,4 +9,5 @@ pub mod forwarding;
 pub mod hint;
 pub mod net;
 pub mod old_engine;
+pub mod removed;
 pub mod util;

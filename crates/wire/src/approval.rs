@@ -98,9 +98,6 @@ impl ApprovalBody {
 pub struct ApprovalListBody {
     /// The approvals.
     pub approvals: Vec<ApprovalBody>,
-    /// Pass as `after` to get the next page; omitted on the last page.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub next: Option<String>,
     /// Pass as `cursor` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,

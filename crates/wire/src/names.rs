@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer};
 
 /// The fields of requests in which every string is a name.
 const NAME_FIELDS: [&str; 16] = [
-    "after",
+    "cursor",
     "cwd",
     "destination",
     "from",

@@ -153,10 +153,7 @@ impl WaitingBody {
 pub struct StepListBody {
     /// The steps.
     pub steps: Vec<StepBody>,
-    /// Pass as `before` to get earlier steps; omitted if there are none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub next_before: Option<u64>,
-    /// Pass as `cursor` to get the next page. Absent on the last page.
+    /// Pass as `cursor` to get earlier steps. Absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
 }
@@ -195,15 +192,11 @@ impl From<Vec<CommittedStep>> for StepListBody {
             }
         });
         let steps: Vec<_> = steps.collect();
-        let next_before = steps
+        let next_cursor = steps
             .first()
-            .map(|first| first.step)
-            .filter(|first| *first > 1);
-        Self {
-            next_before,
-            next_cursor: next_before.map(|step| step.to_string()),
-            steps,
-        }
+            .filter(|first| first.step > 1)
+            .map(|first| first.step.to_string());
+        Self { steps, next_cursor }
     }
 }
 

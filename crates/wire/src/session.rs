@@ -95,9 +95,6 @@ pub struct SessionBody {
 pub struct SessionListBody {
     /// The sessions.
     pub sessions: Vec<SessionBody>,
-    /// Pass as `after` to get the next page. Absent on the last page.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub next_after: Option<String>,
     /// Pass as `cursor` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
@@ -185,9 +182,6 @@ pub struct CommitBody {
 pub struct CommitListBody {
     /// The runs.
     pub commits: Vec<CommitBody>,
-    /// Pass as `from` to get the next page. Absent on the last page.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub next_from: Option<String>,
     /// Pass as `cursor` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
@@ -381,8 +375,7 @@ impl From<SessionInfo> for SessionBody {
 impl From<SessionPage> for SessionListBody {
     fn from(page: SessionPage) -> Self {
         Self {
-            next_cursor: page.next.clone(),
-            next_after: page.next,
+            next_cursor: page.next,
             sessions: page.sessions.into_iter().map(SessionBody::from).collect(),
         }
     }
@@ -444,7 +437,6 @@ impl CommitListBody {
         let commits = commits.map(|commit| CommitBody::new(commit, with_pictures));
         Ok(Self {
             commits: commits.collect::<Result<_, _>>()?,
-            next_from: page.next.map(|heap| heap.to_string()),
             next_cursor: page.next.map(|heap| heap.to_string()),
         })
     }

@@ -76,9 +76,6 @@ pub struct TagVersionBody {
 pub struct TagListBody {
     /// The tags.
     pub tags: Vec<TagBody>,
-    /// Pass as `after` to get the next page. Absent on the last page.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub next_after: Option<String>,
     /// Pass as `cursor` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
@@ -123,8 +120,7 @@ impl From<Tag> for TagBody {
 impl From<TagPage> for TagListBody {
     fn from(page: TagPage) -> Self {
         Self {
-            next_cursor: page.next.clone(),
-            next_after: page.next,
+            next_cursor: page.next,
             tags: page.tags.into_iter().map(TagBody::from).collect(),
         }
     }

@@ -43,7 +43,7 @@ class Agent(Handle[Mode]):
     @listing
     async def events(self, *, after: int | None = None) -> AsyncIterator[AgentEvent]:
         """Lists the conversation so far, optionally from the event `after` a given `seq`."""
-        async for event in self._transport.pages(f"{self._path}/log", "events", after=after):
+        async for event in self._transport.pages(f"{self._path}/log", "events", cursor=after):
             yield AgentEvent(**event)
 
     @operation

@@ -195,7 +195,7 @@ class Transport(Generic[Mode]):
                 yield item
             if page.get("next_cursor") is None:
                 return
-            query = {**query, "after": None, "cursor": page["next_cursor"]}
+            query = {**query, "cursor": page["next_cursor"]}
 
     async def events(self, response: httpx.Response) -> AsyncIterator[tuple[str, Any]]:
         """Yields the name and data of each event. The server writes the data as one line of JSON."""

@@ -33,7 +33,7 @@ export class Agent {
 
   /** Lists the conversation so far, optionally from the event `after` a given `seq`. */
   events(filter: { after?: number } = {}): AsyncIterable<AgentEvent> {
-    return this.#transport.pages(`${this.#path}/log`, "events", filter);
+    return this.#transport.pages(`${this.#path}/log`, "events", { cursor: filter.after });
   }
 
   async fork(turn: number, text?: string): Promise<Agent> {

@@ -231,7 +231,7 @@ export class Transport {
       const page = await this.get<Record<string, T[]> & { next_cursor?: string }>(path, query, signal);
       yield* page[field];
       if (!page.next_cursor) return;
-      query = { ...filter, after: undefined, cursor: page.next_cursor };
+      query = { ...filter, cursor: page.next_cursor };
     }
   }
 }

@@ -302,14 +302,14 @@ impl AgentClient {
             transcript.conclusion(&agent, false)?;
             return Ok(Exit::Completed);
         }
-        let mut next = Some(0);
-        while let Some(after) = next {
-            let path = path(id, &format!("/log?after={after}&limit={PAGE}"));
+        let mut next = Some("0".to_owned());
+        while let Some(cursor) = next {
+            let path = path(id, &format!("/log?cursor={cursor}&limit={PAGE}"));
             let page: AgentLog = parse(&self.send(Method::GET, &path).await?)?;
             page.events
                 .iter()
                 .try_for_each(|event| transcript.event(event))?;
-            next = page.next_after;
+            next = page.next_cursor;
         }
         let agent: Agent = parse(&self.send(Method::GET, &path(id, "")).await?)?;
         if let Some(output) = &agent.output {

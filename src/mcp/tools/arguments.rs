@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use common::caller::Caller;
 use common::error_code::{CallerError, ErrorCode};
+use common::removed::RemovedName;
 use common::util::lenient;
 use rmcp::model::JsonObject;
 use serde::de::DeserializeOwned;
@@ -66,6 +67,9 @@ pub(super) enum ArgumentError {
         /// The parse error.
         reason: String,
     },
+    /// The argument has been replaced.
+    #[error(transparent)]
+    Removed(RemovedName),
     /// The tool has no argument of this name.
     #[error("there is no argument `{name}`; this tool takes {known}")]
     Unknown {
@@ -231,13 +235,16 @@ impl Arguments {
 
     /// Rejects any argument that was not consumed. Call this last.
     pub fn finish(&self) -> Result<(), ArgumentError> {
-        match self.values.keys().next() {
-            None => Ok(()),
-            Some(name) => Err(ArgumentError::Unknown {
+        let Some(name) = self.values.keys().next() else {
+            return Ok(());
+        };
+        Err(match RemovedName::field(name, &self.known) {
+            Some(removed) => ArgumentError::Removed(removed),
+            None => ArgumentError::Unknown {
                 name: name.clone(),
                 known: self.known.join(", "),
-            }),
-        }
+            },
+        })
     }
 }
 

@@ -38,7 +38,7 @@ pub(super) fn definitions() -> Vec<Definition> {
             input(
                 json!({
                     "prefix": text(),
-                    "after": cursor_schema(),
+                    "cursor": cursor_schema(),
                     "limit": integer_schema(LIST_DEFAULT, LIST_MAX),
                 }),
                 &[],
@@ -141,7 +141,7 @@ pub(super) async fn call(
 
 async fn list(sessions: &Sessions, mut arguments: Arguments) -> Result<CallToolResult, ToolError> {
     let prefix = arguments.text("prefix")?.unwrap_or_default();
-    let after = arguments.text("after")?.or(arguments.text("cursor")?);
+    let after = arguments.text("cursor")?;
     let limit = arguments.number_up_to("limit", LIST_MAX)?;
     arguments.finish()?;
     let limit = usize::try_from(limit.unwrap_or(LIST_DEFAULT)).unwrap_or(usize::MAX);
@@ -155,8 +155,8 @@ async fn list(sessions: &Sessions, mut arguments: Arguments) -> Result<CallToolR
     if lines.is_empty() {
         lines.push("no sessions".to_owned());
     }
-    if let Some(next) = &body.next_after {
-        lines.push(format!("[more: after {next}]"));
+    if let Some(next) = &body.next_cursor {
+        lines.push(format!("[more: cursor {next}]"));
     }
     Ok(reply::of_body(lines.join("\n"), &body))
 }
@@ -186,7 +186,7 @@ async fn log(sessions: &Sessions, mut arguments: Arguments) -> Result<CallToolRe
     if lines.is_empty() {
         lines.push("The session has no runs yet.".to_owned());
     }
-    if let Some(next) = &body.next_from {
+    if let Some(next) = &body.next_cursor {
         lines.push(format!("[more: from {next}]"));
     }
     Ok(reply::of_body(lines.join("\n"), &body))

@@ -51,7 +51,7 @@ pub(super) fn definitions() -> Vec<Definition> {
                 json!({
                     "prefix": text(),
                     "heap": text(),
-                    "after": cursor_schema(),
+                    "cursor": cursor_schema(),
                     "limit": integer_schema(LIST_DEFAULT, LIST_MAX),
                 }),
                 &[],
@@ -122,7 +122,7 @@ pub(super) async fn list(
 ) -> Result<CallToolResult, ToolError> {
     let prefix = arguments.text("prefix")?.unwrap_or_default();
     let heap = arguments.text("heap")?;
-    let after = arguments.text("after")?.or(arguments.text("cursor")?);
+    let after = arguments.text("cursor")?;
     let limit = arguments.number_up_to("limit", LIST_MAX)?;
     arguments.finish()?;
     let limit = usize::try_from(limit.unwrap_or(LIST_DEFAULT)).unwrap_or(usize::MAX);
@@ -157,8 +157,8 @@ pub(super) async fn list(
     if lines.is_empty() {
         lines.push("no tags".to_owned());
     }
-    if let Some(next) = &body.next_after {
-        lines.push(format!("[more: after {next}]"));
+    if let Some(next) = &body.next_cursor {
+        lines.push(format!("[more: cursor {next}]"));
     }
     body.tags.iter_mut().for_each(quote_unparsable_value);
     Ok(reply::of_body(lines.join("\n"), &body))

@@ -20,11 +20,11 @@ async fn session_search_follows_changes_and_stays_within_the_owner() {
                 .get(&format!("/api/sessions?limit=1&{query}{cursor}"))
                 .await;
             names.extend(page["sessions"][0]["name"].as_str().map(str::to_owned));
-            let Some(next) = page["next_after"].as_str() else {
+            let Some(next) = page["next_cursor"].as_str() else {
                 return names.join(" ");
             };
             let encoded: String = url::form_urlencoded::byte_serialize(next.as_bytes()).collect();
-            cursor = format!("&after={encoded}");
+            cursor = format!("&cursor={encoded}");
         }
     };
     let labelled = json!({"name": "z", "labels": {"team": "sales"}});
@@ -68,7 +68,11 @@ async fn session_search_follows_changes_and_stays_within_the_owner() {
         "b:Sales presales y"
     );
 
-    for query in ["order=size", "order=recent&after=y", "order=recent&limit=0"] {
+    for query in [
+        "order=size",
+        "order=recent&cursor=y",
+        "order=recent&limit=0",
+    ] {
         let (status, _) = owner
             .refused(&format!("GET /api/sessions?{query}"), Value::Null)
             .await;

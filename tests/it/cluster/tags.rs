@@ -49,16 +49,16 @@ async fn tags_are_written_read_listed_and_removed() {
     )
     .await;
     assert_eq!(page["tags"].as_array().map(Vec::len), Some(2));
-    assert_eq!(page["next_after"], "plan/b");
+    assert_eq!(page["next_cursor"], "plan/b");
     let (_, rest) = call(
         &server,
         Method::GET,
-        "/api/tags?prefix=plan%2F&after=plan%2Fb",
+        "/api/tags?prefix=plan%2F&cursor=plan%2Fb",
         None,
     )
     .await;
     assert_eq!(rest["tags"][0]["name"], "plan/c");
-    assert!(rest.get("next_after").is_none());
+    assert!(rest.get("next_cursor").is_none());
     let (_, gone) = call(&server, Method::DELETE, "/api/tags/plan%2Fa", None).await;
     assert_eq!(gone["version"], first["version"]);
     for method in [Method::GET, Method::DELETE] {

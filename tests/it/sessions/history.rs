@@ -26,11 +26,13 @@ async fn forks_and_resets() {
     assert_eq!(log["commits"][0]["output"], "three\n");
     assert_eq!(log["commits"][0]["result"], 3);
     assert_eq!(log["commits"][1]["code"], "n = 2");
-    assert_eq!(log["next_from"], heaps[0]);
-    let from = log["next_from"].as_str().expect("a heap");
-    let (_, rest) = get(&node, &format!("/api/sessions/main/log?from={from}")).await;
+    assert_eq!(log["next_cursor"], heaps[0]);
+    let cursor = log["next_cursor"].as_str().expect("a heap");
+    let (status, _) = get(&node, "/api/sessions/main/log?from=2&cursor=1").await;
+    assert_eq!(status, 400);
+    let (_, rest) = get(&node, &format!("/api/sessions/main/log?cursor={cursor}")).await;
     assert_eq!(rest["commits"].as_array().map(Vec::len), Some(1));
-    assert!(rest.get("next_from").is_none());
+    assert!(rest.get("next_cursor").is_none());
 
     // Running from an earlier heap does not move the session.
     let (_, branch) = node
@@ -167,12 +169,12 @@ async fn lists_renames_and_deletes_sessions() {
         let names = sessions
             .iter()
             .map(|it| it["name"].as_str().expect("a name").to_owned());
-        (names.collect::<Vec<_>>(), list["next_after"].clone())
+        (names.collect::<Vec<_>>(), list["next_cursor"].clone())
     };
     assert_eq!(names("").await.0, ["a", "b", "c/1", "c/2"]);
     let (page, next) = names("?limit=3").await;
     assert_eq!((page.len(), next), (3, json!("c/1")));
-    assert_eq!(names("?limit=3&after=c%2F1").await.0, ["c/2"]);
+    assert_eq!(names("?limit=3&cursor=c%2F1").await.0, ["c/2"]);
     assert_eq!(names("?prefix=c%2F").await.0, ["c/1", "c/2"]);
     assert_eq!(get(&node, "/api/sessions?limit=0").await.0, 400);
 

@@ -77,7 +77,7 @@ async fn session_tools_cover_lifecycle() {
         log["structuredContent"]["commits"][0]["code"], "++n",
         "{log}"
     );
-    assert!(log["structuredContent"]["next_from"].is_string());
+    assert!(log["structuredContent"]["next_cursor"].is_string());
 
     let fork = json!({"session": "agent", "name": "other", "commit": 1});
     let forked = call(&node, "session_fork", fork.clone(), None).await;

@@ -141,7 +141,10 @@ async fn the_approver_sees_the_whole_request(scene: &ApprovalScene) {
     let page = scene.approver.get("/api/approvals?limit=1").await;
     let next = scene
         .approver
-        .get(&format!("/api/approvals?after={}", text(&page["next"])))
+        .get(&format!(
+            "/api/approvals?cursor={}",
+            text(&page["next_cursor"])
+        ))
         .await;
     assert_ne!(
         page["approvals"][0]["approval_id"],

@@ -103,7 +103,10 @@ impl ForwardService {
             Call::Ping(_) => Vec::new(),
             Call::TakeBack(taken) => {
                 let calls = self.executions.client_calls();
-                json(&calls.cancel(taken.caller.as_ref(), &taken.client, &taken.call))
+                let owner = taken
+                    .caller
+                    .ok_or_else(|| Status::invalid_argument("the request needs a caller"))?;
+                json(&calls.cancel(&owner, &taken.client, &taken.call))
             }
             Call::ReadCallStream(read) => {
                 let (owner, locator) = call_address(read.caller, &read.locator)?;

@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use base::erased::{self, boxed};
-use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{AgentRecord, RecordApply};
-use cluster::state::Feature;
 use common::caller::{Caller, Owner};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -145,9 +143,6 @@ impl Agents {
                 editor.apply(id, &workspace, applied).await?
             }
             Operation::Undo => {
-                if let Some(node) = self.state().member_below(Feature::ProjectGuards) {
-                    return Err(ProposeError::OlderMember { node }.into());
-                }
                 let history = self.apply_history(&record).await?;
                 editor
                     .undo(id, &workspace.owner, history.unwrap_or_default())
@@ -168,20 +163,17 @@ impl Agents {
     ) -> Result<(), Error> {
         if let Some(manifest) = editor.unrecorded().await? {
             let parts = &self.0.parts;
-            let state = parts.cluster.linearizable(caller.deadline()).await?;
-            if state.member_below(Feature::ProjectGuards).is_none() {
-                let _references = parts.blobs.reference_guard();
-                let blob =
-                    Box::pin(parts.blobs.put(manifest.history.clone(), caller.deadline())).await?;
-                let command = Kind::RecordApply(RecordApply {
-                    id: manifest.agent_id.clone(),
-                    number: manifest.number,
-                    blob: blob.0.to_vec(),
-                });
-                match Box::pin(self.propose(caller, &manifest.agent_id, command)).await {
-                    Ok(_) | Err(Error::NotFound { .. }) => {}
-                    Err(error) => return Err(error),
-                }
+            let _references = parts.blobs.reference_guard();
+            let blob =
+                Box::pin(parts.blobs.put(manifest.history.clone(), caller.deadline())).await?;
+            let command = Kind::RecordApply(RecordApply {
+                id: manifest.agent_id.clone(),
+                number: manifest.number,
+                blob: blob.0.to_vec(),
+            });
+            match Box::pin(self.propose(caller, &manifest.agent_id, command)).await {
+                Ok(_) | Err(Error::NotFound { .. }) => {}
+                Err(error) => return Err(error),
             }
         }
         Ok(editor.finish().await?)

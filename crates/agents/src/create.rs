@@ -5,7 +5,6 @@ use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CreateAgent, CreateTask, MessageAgent};
-use cluster::state::Feature;
 use common::caller::{Caller, Owner};
 use runs::run::ExecutionRequest;
 use sessions::Point;
@@ -70,8 +69,8 @@ impl Agents {
             forked_from: None,
             template_heap: None,
             excluded: ExcludedPaths::default(),
-            streams_tool_input: self.state().all_members_support(Feature::ProjectGuards),
-            records_applies: self.state().member_below(Feature::ProjectGuards).is_none(),
+            streams_tool_input: true,
+            records_applies: true,
             run_options,
             warnings: Vec::new(),
         };
@@ -239,8 +238,7 @@ impl Agents {
             settings: encode(&draft.settings),
             summary: encode(&summary),
             history_blob: self.put_blob(caller, encode(&draft.history)).await?,
-            contributors: senders(&draft.history)
-                .filter(|_| self.state().all_members_support(Feature::Contributors)),
+            contributors: senders(&draft.history),
             history_events: draft.history.len() as u64,
             message,
             idempotency_key: key.key,
@@ -274,9 +272,6 @@ impl Agents {
         check_budget(message.budget, &model)?;
         self.check_caps(message.budget, &model)?;
         let images = self.message_images(&message.images, &model)?;
-        if message.interrupt {
-            self.require_input_support()?;
-        }
         let key = RequestKey::new(message.idempotency_key.as_ref(), &message)?;
         let caller = caller.clone().for_owner(Owner::of_record(&record.owner));
         let _references = self.0.parts.blobs.reference_guard();
@@ -319,10 +314,6 @@ impl Agents {
         });
         task.labels = super::task_labels(id);
         task.requires = vec![super::model_capability(&settings.model)];
-        if caller.access.is_some() {
-            task.requires
-                .push(runs::capability::CLIENT_ACCESS.to_owned());
-        }
         let task_id = TaskId::random();
         let task = self.0.parts.tasks.command(caller, task_id.as_str(), task);
         let task = CreateTask {
@@ -348,11 +339,7 @@ impl Agents {
             return Err(Error::MayNotStart);
         }
         self.0.parts.executions.sessions()?;
-        // Checked early, so that no project is copied in vain.
-        match self.state().member_below(Feature::Agents) {
-            Some(node) => Err(ProposeError::OlderMember { node }.into()),
-            None => Ok(()),
-        }
+        Ok(())
     }
 }
 

@@ -1,6 +1,5 @@
 //! Prepares a new agent's workspace and first event.
 
-use cluster::state::Feature;
 use common::caller::Caller;
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::now_ms;
@@ -83,18 +82,7 @@ impl Agents {
         if settings.template_heap.is_some() && self.may_run_commands(caller) {
             Box::pin(self.require_engine_with_commands(caller, session)).await?;
         }
-        // An older member would apply changes in the copies of ignored files to the project.
-        let may_copy_ignored = self
-            .state()
-            .member_below(Feature::ProjectEnvironments)
-            .is_none();
-        let mut copy = Box::pin(self.0.projects.copy_into(
-            caller,
-            project,
-            session,
-            may_copy_ignored,
-        ))
-        .await?;
+        let mut copy = Box::pin(self.0.projects.copy_into(caller, project, session)).await?;
         settings.excluded = copy.excluded.clone();
         for message in std::mem::take(&mut copy.warnings) {
             settings.warn(AgentWarning::new("copy_incomplete", message));

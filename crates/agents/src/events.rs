@@ -68,7 +68,7 @@ pub(super) enum StoredEvent {
     Note {
         text: String,
     },
-    /// The workspace received the project's later edits. Level 10.
+    /// The workspace received the project's later edits.
     Refresh {
         text: String,
         /// The base of the diff until then, for forks.

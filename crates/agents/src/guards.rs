@@ -1,6 +1,5 @@
 //! The operator's limits on agents: caps on budgets, and the readers of projects.
 
-use cluster::state::Feature;
 use common::caller::Caller;
 use common::config::AgentsConfig;
 use models::Model;
@@ -82,33 +81,5 @@ impl Agents {
             }),
             _ => Ok(()),
         }
-    }
-
-    /// Describes the protections of this node that an older member ignores.
-    pub fn older_member_warning(&self) -> Option<String> {
-        let node = self.state().member_below(Feature::ProjectGuards)?;
-        let config = &self.0.config;
-        let mut ignored = Vec::new();
-        if config.run.workspace.projects_directory().is_some() {
-            ignored.push("the lock on projects");
-        }
-        if !config.agents.readers.is_empty() {
-            ignored.push("[agents.readers]");
-        }
-        if config.agents.has_budget_caps() {
-            ignored.push("the caps on agents' budgets");
-        }
-        let has_approvals =
-            !config.tools.approve.is_empty() || config.net.rules.iter().any(|rule| rule.approve);
-        if has_approvals && config.access.is_on() {
-            ignored.push("the exclusion of contributors from approvals");
-        }
-        let name = self.0.parts.cluster.peers().name_of(node);
-        (!ignored.is_empty()).then(|| {
-            format!(
-                "{name} runs 0.3.0 or earlier, which ignores {}: upgrade every member",
-                ignored.join(" and ")
-            )
-        })
     }
 }

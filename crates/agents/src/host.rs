@@ -5,7 +5,6 @@ use std::time::Duration;
 use base::erased;
 use cluster::proto::command::Kind;
 use cluster::proto::{AdvanceAgent, AgentRecord, AgentState, CreateTask, TaskRecord};
-use cluster::state::Feature;
 use common::caller::{Caller, Identity, Owner, Principal};
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::{now_ms, rfc3339};
@@ -324,10 +323,7 @@ impl LoopHost {
             Checkpoint::ToolTask(task) => {
                 summary.running_call = self.running_call(OutputSource::Task(task.id.clone()));
                 command.tool_task = Some(*task);
-                command.shares_task_quota = self
-                    .agents
-                    .state()
-                    .all_members_support(Feature::AgentResources);
+                command.shares_task_quota = true;
             }
             Checkpoint::Execution(id) => {
                 summary.running_call = self.running_call(OutputSource::Execution(id))

@@ -4,8 +4,6 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use cluster::node::ProposeError;
-use cluster::state::Feature;
 use models::{Image, Message, Model};
 use worker_protocol::picture_type;
 
@@ -54,8 +52,6 @@ pub(super) enum ImageError {
     TooMany,
     #[error("this agent has stored its maximum of {} MiB of images", STORED_BASE64_BYTES_MAX >> 20)]
     AgentFull,
-    #[error("a member of the cluster runs a version without images")]
-    OlderMember,
 }
 
 /// The number and size of some images.
@@ -152,14 +148,6 @@ pub(super) fn omit_unseen(messages: &mut [Arc<Message>], text: &str) -> bool {
 }
 
 impl Agents {
-    /// Fails if a member would ignore a message's images or its interrupt.
-    pub(super) fn require_input_support(&self) -> Result<(), Error> {
-        match self.state().member_below(Feature::AgentInputs) {
-            Some(node) => Err(ProposeError::OlderMember { node }.into()),
-            None => Ok(()),
-        }
-    }
-
     /// Validates and encodes the images of a message.
     pub(super) fn message_images(
         &self,
@@ -169,7 +157,6 @@ impl Agents {
         let mut images = Vec::new();
         let mut load = ImageLoad::default();
         for (index, image) in given.iter().enumerate() {
-            self.require_input_support()?;
             let (image, _) = admit(&image.base64.0, model, load).map_err(|error| {
                 Error::invalid("images", format!("image {} is refused: {error}", index + 1))
             })?;
@@ -187,13 +174,6 @@ impl LoopHost {
         bytes: &[u8],
         model: &Model,
     ) -> Result<(Image, String), ImageError> {
-        if !self
-            .agents
-            .state()
-            .all_members_support(Feature::AgentInputs)
-        {
-            return Err(ImageError::OlderMember);
-        }
         if self.transcript.stored_image_bytes >= STORED_BASE64_BYTES_MAX {
             return Err(ImageError::AgentFull);
         }

@@ -61,7 +61,7 @@ use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{AgentRecord, AgentState, CancelAgent, DeleteAgent};
-use cluster::state::{Feature, PAGE_ROWS_MAX, StateReader};
+use cluster::state::{PAGE_ROWS_MAX, StateReader};
 use common::audit::Audit;
 use common::caller::{Caller, Owner, Role, Scope};
 use common::config::Config;
@@ -292,7 +292,7 @@ impl Agents {
         self.visible_record(caller, id).await?;
         let delete = Kind::DeleteAgent(DeleteAgent {
             id: id.to_owned(),
-            deletes_tasks: self.state().all_members_support(Feature::AgentResources),
+            deletes_tasks: true,
         });
         while let Outcome::Expired(_) = self.propose(caller, id, delete.clone()).await? {}
         Ok(())

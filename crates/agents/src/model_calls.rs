@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use cluster::state::Feature;
 use models::{Delta, Message, Model, ModelError, Reply, Request, StopReason};
 
 use super::events::StoredEvent;
@@ -112,11 +111,7 @@ impl LoopHost {
         images::omit_unseen(&mut messages, images::POSTPONED);
         // About a tenth of the window, at three or four bytes for each token.
         let retained_bytes = (self.model()?.context_tokens() / 3) as usize;
-        let retained = self
-            .agents
-            .state()
-            .all_members_support(Feature::AgentInputs)
-            .then(|| prompt::retained_messages(&self.transcript.read_texts, retained_bytes));
+        let retained = prompt::retained_messages(&self.transcript.read_texts, retained_bytes);
         let text = prompt::plain_text(&messages);
         messages.push(user(prompt::SUMMARIZE.to_owned()));
         let mut cause = None;
@@ -125,7 +120,7 @@ impl LoopHost {
                 Ok((reply, cost_usd)) if is_summary(&reply) => {
                     return Ok(StoredEvent::Compaction {
                         text: reply.message.text,
-                        retained,
+                        retained: Some(retained),
                         usage: reply.usage,
                         cost_usd,
                     });

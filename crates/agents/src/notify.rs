@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use cluster::proto::command::Kind;
 use cluster::proto::{AcknowledgeNotifications, AgentRecord, SetSetting};
-use cluster::state::{Feature, NOTIFICATIONS_MAX, Table};
+use cluster::state::{NOTIFICATIONS_MAX, Table};
 use egress::Egress;
 use futures::future::BoxFuture;
 use tasks::webhook::{
@@ -58,13 +58,6 @@ impl Agents {
 
     /// Whether the checkpoint with this summary must append an event to the replicated queue.
     pub(super) fn queues_notification(&self, summary: &Summary) -> bool {
-        self.needs_event(summary)
-            && self
-                .state()
-                .all_members_support(Feature::AgentNotifications)
-    }
-
-    fn needs_event(&self, summary: &Summary) -> bool {
         self.0.config.agents.webhook.is_some()
             && match &summary.stop {
                 None => false,

@@ -153,7 +153,6 @@ impl AgentReport {
             false => format!("$ {}  # failed", it.command),
         });
         let waiting = agent.waiting.as_ref().map(|it| it.message.clone());
-        // A 0.3.0 server sends no exchanges.
         let first_summary = self
             .exchanges
             .first()

@@ -6,7 +6,6 @@ use base::erased;
 use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{DiscardWorkspace, ReserveWorkspace};
-use cluster::state::Feature;
 use common::caller::Caller;
 use common::error_code::{CallerError as _, ErrorCode};
 
@@ -21,16 +20,14 @@ pub(super) fn workspace_name(id: &str) -> String {
 impl Agents {
     /// Makes the cluster delete the workspace of the agent `id` if this node is lost before that agent exists.
     pub(super) async fn reserve_workspace(&self, caller: &Caller, id: &str) -> Result<(), Error> {
-        if self.state().all_members_support(Feature::AgentResources) {
-            let cluster = &self.0.parts.cluster;
-            let command = ReserveWorkspace {
-                name: caller.name(&workspace_name(id)).as_stored().to_owned(),
-                node: cluster.node().ok_or(ProposeError::NotMember)?,
-                incarnation: cluster.incarnation(),
-            };
-            self.propose(caller, id, Kind::ReserveWorkspace(command))
-                .await?;
-        }
+        let cluster = &self.0.parts.cluster;
+        let command = ReserveWorkspace {
+            name: caller.name(&workspace_name(id)).as_stored().to_owned(),
+            node: cluster.node().ok_or(ProposeError::NotMember)?,
+            incarnation: cluster.incarnation(),
+        };
+        self.propose(caller, id, Kind::ReserveWorkspace(command))
+            .await?;
         Ok(())
     }
 
@@ -75,23 +72,8 @@ impl Agents {
     }
 
     async fn propose_discard(&self, caller: &Caller, id: &str) -> Result<(), Error> {
-        let name = workspace_name(id);
-        if self.state().all_members_support(Feature::AgentResources) {
-            let name = caller.name(&name).as_stored().to_owned();
-            self.propose(
-                caller,
-                id,
-                Kind::DiscardWorkspace(DiscardWorkspace { name }),
-            )
-            .await?;
-        } else {
-            self.0
-                .parts
-                .executions
-                .sessions()?
-                .delete(caller, &name)
-                .await?;
-        }
-        Ok(())
+        let name = caller.name(&workspace_name(id)).as_stored().to_owned();
+        let command = Kind::DiscardWorkspace(DiscardWorkspace { name });
+        self.propose(caller, id, command).await.map(drop)
     }
 }

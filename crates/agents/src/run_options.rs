@@ -1,7 +1,5 @@
 //! The limits and allowlists of the code and commands that an agent runs.
 
-use cluster::node::ProposeError;
-use cluster::state::Feature;
 use common::caller::Caller;
 use common::config::HostEntry;
 use runs::run::{Allowlists, ExecutionRequest, RunOptions};
@@ -23,12 +21,6 @@ impl Agents {
         Allowlists::check_tools(options.allow_tools.as_deref())
             .map_err(|error| Error::invalid("allow_tools", format!("`allow_tools`: {error}")))?;
         let allowlists = Allowlists::of(options.allow_net.take(), options.allow_tools.take());
-        // An older member would run the agent without these options.
-        if !options.is_default()
-            && let Some(node) = self.state().member_below(Feature::AgentRunOptions)
-        {
-            return Err(ProposeError::OlderMember { node }.into());
-        }
         let request = ExecutionRequest {
             options,
             ..ExecutionRequest::new(caller)

@@ -57,7 +57,6 @@ fn is_tool_error(tool: &str, code: ErrorCode) -> bool {
         ErrorCode::EngineUnavailable => matches!(tool, "bash" | "run_python"),
         ErrorCode::CommandsOff => tool == "bash",
         ErrorCode::PythonOff | ErrorCode::PythonUnavailable => tool == "run_python",
-        ErrorCode::OlderMember => matches!(tool, "bash" | "run_python"),
         _ => matches!(code.http_status(), 400 | 403 | 413),
     }
 }

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use base::erased::{self, boxed};
 use cluster::node::Cluster;
 use cluster::proto::TemplateRecord;
-use cluster::state::Feature;
 use common::config::{NetConfig, StateConfig};
 use common::util::backoff::Backoff;
 use egress::Egress;
@@ -200,7 +199,6 @@ impl PythonSetup {
             .sources
             .progress
             .begin(None, "Waiting for another node to set up Python");
-        wait_for_upgrades(store).await;
         claims::announce(&store.cluster, name, Some(Queue::First)).await?;
         if !wait_for_turn(store, Queue::First, name, engine).await? {
             return Ok(());
@@ -268,21 +266,6 @@ pub async fn wait_for_turn(
             );
             awaited = builder;
         }
-        sleep(QUEUE_POLL_PERIOD).await;
-    }
-}
-
-/// Waits until every member supports Python, so that the build starts as soon as a rolling upgrade ends.
-async fn wait_for_upgrades(store: &TemplateStore) {
-    let state = store.cluster.state();
-    let Some(node) = state.member_below(Feature::Python) else {
-        return;
-    };
-    tracing::info!(
-        member = node,
-        "waiting for an upgrade before setting up Python"
-    );
-    while state.member_below(Feature::Python).is_some() {
         sleep(QUEUE_POLL_PERIOD).await;
     }
 }

@@ -4,8 +4,7 @@
 pub const COMMANDS: &str = "commands";
 /// The capability to run Python.
 pub const PYTHON: &str = "python";
-/// The capability to run a task with the access of the stdio client that created it. Nodes before 0.6.0 would use
-/// their own.
+/// Every node has this. Releases up to 0.7.0 stored it as a requirement of the tasks of stdio clients.
 pub const CLIENT_ACCESS: &str = "client-access";
 /// The prefix of the capability of an MCP server.
 pub const SERVER_PREFIX: &str = "mcp:";

@@ -166,7 +166,6 @@ impl Tasks {
         self.bind_to_restricted_session(caller, new).await?;
         let new = &*new;
         let inner = &*self.inner;
-        inner.require_approval_support(&new.request)?;
         inner.executions.require_python_node(&new.request).await?;
         if let Some(Target::Heap(heap)) = new.request.target {
             inner.executions.require_heap_access(caller, heap).await?;
@@ -329,7 +328,7 @@ pub(super) fn check_key(key: Option<&str>) -> Result<(), Error> {
 
 /// Hashes a request, to detect that an idempotency key is reused for a different one.
 fn digest(new: &NewTask) -> [u8; 32] {
-    // The role is not part of what was asked, and older nodes do not hash it.
+    // The role is not part of what was asked, and stored digests lack it.
     let mut request = new.request.clone();
     request.role = None;
     let access = request.access.take();

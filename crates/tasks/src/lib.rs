@@ -51,7 +51,7 @@ use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::hand_over::What;
 use cluster::proto::{DeleteTask, HandOver, Reason, Refused, TaskRecord};
-use cluster::state::{Feature, PAGE_ROWS_MAX};
+use cluster::state::PAGE_ROWS_MAX;
 use common::audit::AuditNote;
 use common::caller::{Caller, Owner, Role, Scope};
 use common::config::TasksConfig;
@@ -364,17 +364,6 @@ impl Tasks {
         AuditNote::update_current(|entry| {
             entry.target.belongs_to = Some(Owner::of_record(&task.owner))
         });
-        if let Some(node) = self
-            .inner
-            .cluster
-            .state()
-            .member_below(Feature::TransferredTasks)
-            && !to.is_admin()
-            && !caller.principal.is_empty()
-            && record::may_run_as_admin(&task)?
-        {
-            return Err(cluster::node::ProposeError::OlderMember { node }.into());
-        }
         let kind = Kind::HandOver(HandOver {
             what: Some(What::TaskId(id.to_string())),
             owner: to.record().to_owned(),

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use cluster::proto::{CreateTask, TaskRecord, TaskState};
-use cluster::state::{CAPABILITIES_MAX, Feature};
+use cluster::state::CAPABILITIES_MAX;
 use runs::capability::{CLIENT_ACCESS, COMMANDS, PYTHON, SERVER_PREFIX};
 use runs::run::{ExecutionRequest, Language};
 
@@ -54,9 +54,6 @@ impl Inner {
     /// unknown names. Its steps add the servers that it really calls.
     pub(super) fn needs_of(&self, request: &ExecutionRequest) -> (Vec<String>, Vec<String>) {
         let mut requires = Vec::new();
-        if request.access.is_some() {
-            requires.push(CLIENT_ACCESS.to_owned());
-        }
         if self.executions.uses_python(request) {
             requires.push(PYTHON.to_owned());
         }
@@ -80,21 +77,7 @@ impl Inner {
             }
         }
         prefers.extend(unknown.iter().map(|it| format!("{SERVER_PREFIX}{it}")));
-        if !self.cluster.state().all_members_support(Feature::Approvals) {
-            prefers.clear();
-        }
         (requires, prefers)
-    }
-
-    /// Refuses a task that this node's approval rules apply to, if it could run on a member that knows no approvals.
-    /// Such a member also ignores capabilities when it leads.
-    pub(super) fn require_approval_support(&self, request: &ExecutionRequest) -> Result<(), Error> {
-        match self.cluster.state().member_below(Feature::Approvals) {
-            Some(node) if self.executions.may_need_approval(request) => {
-                Err(cluster::node::ProposeError::OlderMember { node }.into())
-            }
-            _ => Ok(()),
-        }
     }
 
     /// A capability that the task requires and this node lacks. A cancelled program may clean up on any node.

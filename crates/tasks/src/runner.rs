@@ -9,7 +9,7 @@ use cluster::leader::Load;
 use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{FinishTask, TaskRecord, TaskState};
-use cluster::state::{Feature, REPLY_BYTES_MAX};
+use cluster::state::REPLY_BYTES_MAX;
 use common::caller::{Caller, Owner, Principal};
 use common::error_code::{CallerError as _, ErrorCode};
 use common::util::clock::now_ms;
@@ -343,8 +343,7 @@ async fn attempt(
         return Err(Box::new(not_run(task, error)));
     }
     let request = long.and_then(|long| record::request(task, long));
-    let may_take_steps = inner.executions.has_sessions()
-        && inner.cluster.state().all_members_support(Feature::Programs);
+    let may_take_steps = inner.executions.has_sessions();
     let request = request.and_then(|request| record::as_program(task, request, may_take_steps));
     let mut request =
         request.map_err(|error| lost(task_failure(error.code(), &error.to_string()), false))?;
@@ -437,16 +436,7 @@ pub(super) async fn report_result(inner: &Inner, task: &TaskRecord, end: FinishT
                 "task attempt did not run to completion"
             );
         }
-        let mut end = end.clone();
-        // A node of the previous version would halt on this field.
-        if !inner
-            .cluster
-            .state()
-            .all_members_support(Feature::AttemptHistory)
-        {
-            end.failure = None;
-        }
-        let kind = Kind::FinishTask(end);
+        let kind = Kind::FinishTask(end.clone());
         let proposed =
             Proposal::internal(&inner.cluster, kind, Instant::now() + REPORT_TIMEOUT).send();
         match proposed.await {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::{CancelTask, TaskRecord};
-use cluster::state::{Feature, PAGE_ROWS_MAX};
+use cluster::state::PAGE_ROWS_MAX;
 use common::caller::Caller;
 use common::error_code::ErrorCode;
 use common::util::hex;
@@ -27,13 +27,7 @@ impl Tasks {
     /// Fails if the task is unknown or already finished, or if the cluster cannot commit.
     #[boxed]
     pub async fn cancel(&self, caller: &Caller, id: &TaskId, force: bool) -> Result<Task, Error> {
-        let grace_ms = match force
-            || !self
-                .inner
-                .cluster
-                .state()
-                .all_members_support(Feature::Programs)
-        {
+        let grace_ms = match force {
             true => 0,
             false => self.inner.executions.runs().config().programs.cancel_ms,
         };

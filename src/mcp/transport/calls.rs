@@ -95,9 +95,9 @@ mod tests {
         let mut chunks = guard(call, Body::from_stream(endless)).into_data_stream();
         assert_eq!(chunks.next().await.unwrap().unwrap(), "x");
         assert!(chunks.next().now_or_never().is_none());
-        assert!(calls.cancel(None, "a", "1"));
+        assert!(calls.cancel(&Default::default(), "a", "1"));
         assert!(chunks.next().await.is_none());
         drop(chunks);
-        assert!(!calls.cancel(None, "a", "1"));
+        assert!(!calls.cancel(&Default::default(), "a", "1"));
     }
 }

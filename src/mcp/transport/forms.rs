@@ -43,7 +43,7 @@ pub(in crate::mcp) struct FormChannel {
 impl FormChannel {
     /// Shows a form, and returns the `result` of the client's response.
     pub async fn ask(&self, form: &InputRequest) -> Option<Value> {
-        let open = self.calls.open_form(self.owner.clone())?;
+        let open = self.calls.open_form(self.owner.clone());
         let mut request = json!(form);
         request["jsonrpc"] = "2.0".into();
         request["id"] = format!("{REQUEST_ID_PREFIX}{}", open.locator()).into();

@@ -3,10 +3,8 @@
 use std::io::ErrorKind;
 
 use base::erased::boxed;
-use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{RecordApply, RefreshAgent};
-use cluster::state::Feature;
 use common::caller::{Caller, Owner};
 use serde::{Deserialize, Serialize};
 use sessions::HeapId;
@@ -98,9 +96,6 @@ impl Agents {
             .project
             .ok_or(Error::NoProject)?;
         self.require_readable(&caller, Some(&project))?;
-        if let Some(node) = self.state().member_below(Feature::ProjectGuards) {
-            return Err(ProposeError::OlderMember { node }.into());
-        }
         let agents = self.clone();
         detached(async move {
             agents

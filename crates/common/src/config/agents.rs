@@ -241,13 +241,6 @@ impl AgentsConfig {
         self.project_mb << 20
     }
 
-    /// Whether any limit of a budget is capped.
-    pub fn has_budget_caps(&self) -> bool {
-        self.budget_turns_max.is_some()
-            || self.budget_tokens_max.is_some()
-            || self.budget_usd_max.is_some()
-    }
-
     /// Whether the caller may make the server call models. Without authentication, every caller is an admin.
     pub fn may_start(&self, caller: &Caller) -> bool {
         admits(&self.owners, caller)

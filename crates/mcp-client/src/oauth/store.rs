@@ -4,11 +4,10 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use base::names::Writer;
-use cluster::node::{Cluster, ProposeError};
+use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{PutServerLogin, Reason, ServerLoginRecord};
-use cluster::state::Feature;
 use common::util::clock::now_ms;
 use tokio_util::sync::CancellationToken;
 
@@ -33,13 +32,9 @@ impl LoginStore {
 
     /// Checks that a new login could be stored. Only a single node generates its key, because peers would lack it.
     pub(super) async fn prepare(&self) -> Result<LoginKeys, OAuthError> {
-        let state = self
-            .cluster
+        self.cluster
             .linearizable(Instant::now() + CLUSTER_TIMEOUT)
             .await?;
-        if let Some(node) = state.member_below(Feature::ServerLogins) {
-            return Err(ProposeError::OlderMember { node }.into());
-        }
         let is_single = self.cluster.status().members.len() <= 1;
         Ok(LoginKeys::load(self.key_file.clone(), is_single).await?)
     }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use base::erased::boxed;
 use cluster::proto::AnswerForm;
 use cluster::proto::forward_request::Call;
-use cluster::state::Feature;
 use tokio::sync::oneshot;
 
 use super::{CallOwner, ClientCalls, Locator, lock};
@@ -39,24 +38,16 @@ impl Drop for OpenForm {
 }
 
 impl ClientCalls {
-    /// Expects an answer from `owner`. Returns `None` if the answer could reach a node that cannot route it.
-    pub fn open_form(&self, owner: CallOwner) -> Option<OpenForm> {
-        if self
-            .inner
-            .cluster
-            .as_ref()
-            .is_some_and(|cluster| !cluster.state().all_members_support(Feature::McpForms))
-        {
-            return None;
-        }
+    /// Expects an answer from `owner`.
+    pub fn open_form(&self, owner: CallOwner) -> OpenForm {
         let key = (owner, self.new_locator());
         let (sender, answer) = oneshot::channel();
         lock(&self.inner.forms).insert(key.clone(), sender);
-        Some(OpenForm {
+        OpenForm {
             calls: self.clone(),
             key,
             answer,
-        })
+        }
     }
 
     /// Passes an answer to the form's node. Returns false if that node cannot be reached.
@@ -98,7 +89,7 @@ mod tests {
     #[tokio::test]
     async fn the_first_answer_of_the_caller_counts() {
         let calls = ClientCalls::default();
-        let form = calls.open_form(owner("ada")).unwrap();
+        let form = calls.open_form(owner("ada"));
         for (name, answer) in [("bob", "forged"), ("ada", "first"), ("ada", "second")] {
             assert!(
                 calls

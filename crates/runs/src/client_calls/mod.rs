@@ -106,15 +106,10 @@ impl ClientCalls {
         })
     }
 
-    /// Cancels a call on this node. Returns false if there is no such call. Only an older node names no `owner`.
-    pub fn cancel(&self, owner: Option<&CallOwner>, client: &str, call: &str) -> bool {
+    /// Cancels a call on this node. Returns false if there is no such call.
+    pub fn cancel(&self, owner: &CallOwner, client: &str, call: &str) -> bool {
         let tokens = lock(&self.inner.tokens);
-        let entry = match owner {
-            Some(owner) => tokens.get(&(owner.clone(), client.to_owned(), call.to_owned())),
-            None => tokens
-                .iter()
-                .find_map(|(key, entry)| (key.1 == client && key.2 == call).then_some(entry)),
-        };
+        let entry = tokens.get(&(owner.clone(), client.to_owned(), call.to_owned()));
         entry.inspect(|(_, token)| token.cancel()).is_some()
     }
 
@@ -122,7 +117,7 @@ impl ClientCalls {
     pub async fn cancel_anywhere(&self, caller: &Caller, client: &str, call: &str) {
         let inner = &self.inner;
         let owner = call_owner(caller);
-        if client.len() > CLIENT_BYTES_MAX || self.cancel(Some(&owner), client, call) {
+        if client.len() > CLIENT_BYTES_MAX || self.cancel(&owner, client, call) {
             return;
         }
         let (Some(cluster), Some(_search)) =
@@ -236,14 +231,14 @@ mod tests {
     fn cancels_in_flight_call_by_client_and_id() {
         let calls = ClientCalls::default();
         let call = calls.begin(owner("ada"), "a", "1".into()).unwrap();
-        assert!(!calls.cancel(Some(&owner("ada")), "b", "1"));
-        assert!(!calls.cancel(Some(&owner("ada")), "a", "\"1\""));
-        assert!(!calls.cancel(Some(&owner("bob")), "a", "1"));
+        assert!(!calls.cancel(&owner("ada"), "b", "1"));
+        assert!(!calls.cancel(&owner("ada"), "a", "\"1\""));
+        assert!(!calls.cancel(&owner("bob"), "a", "1"));
         assert!(!call.token().is_cancelled());
-        assert!(calls.cancel(Some(&owner("ada")), "a", "1"));
+        assert!(calls.cancel(&owner("ada"), "a", "1"));
         assert!(call.token().is_cancelled());
         drop(call);
-        assert!(!calls.cancel(Some(&owner("ada")), "a", "1"));
+        assert!(!calls.cancel(&owner("ada"), "a", "1"));
         assert!(
             calls
                 .begin(owner("ada"), &"x".repeat(65), "1".into())
@@ -257,7 +252,7 @@ mod tests {
         let first = calls.begin(owner("ada"), "a", "1".into()).unwrap();
         let second = calls.begin(owner("ada"), "a", "1".into()).unwrap();
         drop(first);
-        assert!(calls.cancel(Some(&owner("ada")), "a", "1"));
+        assert!(calls.cancel(&owner("ada"), "a", "1"));
         assert!(second.token().is_cancelled());
     }
 }

@@ -29,7 +29,7 @@ const RESERVED_NAMES: [&str; 10] = [
     "valueOf",
 ];
 const RESERVED_PREFIXES: [&str; 2] = ["__", "mcp__"];
-/// A keyword and not a field of the declaration, because older nodes refuse unknown fields, also in a stored task.
+/// The keyword with which a client says that it checks a call's arguments itself.
 const CLIENT_VALIDATES: &str = "x-client-validates";
 /// The keywords with which a schema says which fields an object has.
 const FIELD_KEYWORDS: [&str; 6] = [

@@ -15,7 +15,7 @@ pub(crate) use self::channel::Receipt;
 pub(crate) use self::channel::{CallListener, ClientChannel};
 pub use self::declaration::{ClientTool, ClientTools, DeclarationError};
 
-/// Starts a result that reports invalid arguments. An older node passes such a result on as an ordinary error.
+/// Starts a result that reports invalid arguments.
 const REJECTION_PREFIX: &str = r#"{"invalidArguments":true,"isError":true,"content":"#;
 const REJECTION_BYTES_MAX: usize = 4096;
 

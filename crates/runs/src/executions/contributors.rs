@@ -4,7 +4,6 @@ use base::names::Writer;
 use cluster::node::ProposeError;
 use cluster::proto::command::Kind;
 use cluster::proto::{AddContributors, Contributors};
-use cluster::state::Feature;
 use common::caller::Caller;
 use sessions::{Error, HeapId};
 use stored_data::proposal::Proposal;
@@ -63,11 +62,7 @@ impl Executions {
         replay: &Execution,
     ) -> Result<(), Error> {
         let heap = replay.position.as_ref().and_then(|position| position.heap);
-        let Some(heap) = heap.filter(|_| {
-            self.cluster
-                .state()
-                .all_members_support(Feature::Contributors)
-        }) else {
+        let Some(heap) = heap else {
             return Ok(());
         };
         let copy = async {

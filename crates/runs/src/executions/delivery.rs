@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use cluster::node::DiskLevel;
-use cluster::state::Feature;
 use common::error_code::{CallerError as _, ErrorCode};
 use sessions::{SessionOwner, Target};
 
@@ -70,19 +69,11 @@ impl Executions {
         let sessions = self.sessions()?;
         // Validate first, so that an invalid request does not create a session.
         self.runs.check(&request)?;
-        if request.files.is_some() {
-            self.runs.workspaces().require_packs()?;
-        }
         if let Target::Heap(heap) = &target {
             sessions.require_heap_access(&request.owner, *heap).await?;
         }
 
-        routing.requires_marker |= request.idempotency_key.is_some()
-            && !request.is_agent_call
-            && self
-                .cluster
-                .state()
-                .all_members_support(Feature::RunMarkers);
+        routing.requires_marker |= request.idempotency_key.is_some() && !request.is_agent_call;
         let deadline = Instant::now() + ROUTING_MAX;
         let delivery = Delivery::new(self, &request, &target, wait, origin, deadline);
         let broke_off = match Box::pin(delivery.run(&mut routing)).await {

@@ -212,19 +212,11 @@ impl Executions {
         if !record
             .is_some_and(|record| record.alive && record.incarnation == destination.incarnation)
         {
-            let key = key?;
-            if destination.commits_markers || !self.may_call_out(request) {
-                self.runs.remove_redirect(key);
-                return None;
-            }
-            // The lost run may have had external effects. Only a run in a heap can have left a commit to look up.
-            routing.is_lookup_only = true;
-            return request
-                .target
-                .is_none()
-                .then_some(Err(Error::BrokeOff { node }));
+            // If the lost run had external effects, its marker says so.
+            self.runs.remove_redirect(key?);
+            return None;
         }
-        routing.requires_marker |= destination.commits_markers;
+        routing.requires_marker = true;
         let handed_over = RoutingState {
             is_handed_over: true,
             ..*routing

@@ -31,8 +31,7 @@ use std::time::{Duration, Instant};
 
 use base::erased::boxed;
 use cluster::node::Cluster;
-use cluster::state::Feature;
-use common::caller::{Caller, Owner};
+use common::caller::Caller;
 pub use common::forwarding::{CODE, ERRNO, MESSAGE_BYTES_MAX};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
@@ -123,20 +122,8 @@ impl Executions {
     async fn remote_for(&self, caller: &Caller, id: &ExecutionId) -> Result<Option<Remote>, Error> {
         match location::of(&self.cluster, id).await? {
             ExecutionLocation::Here => self.runs.require_visible(caller, id).map(|()| None),
-            // A node that predates owners answers any caller, and all of its executions belong to `admin`.
-            ExecutionLocation::There
-                if !caller.can_see(&Owner::default()) && !self.supports_owners(id.node) =>
-            {
-                Err(Error::NotFound { id: *id })
-            }
             ExecutionLocation::There => Remote::to(&self.cluster, id.node).map(Some),
         }
-    }
-
-    /// Returns whether a node's version supports owners.
-    fn supports_owners(&self, node: u64) -> bool {
-        let node = self.cluster.state().known_node(node);
-        node.is_some_and(|node| node.level >= Feature::Owners.level())
     }
 
     /// Returns an execution when it ends or when `wait` elapses, whichever comes first. A superseded execution stands

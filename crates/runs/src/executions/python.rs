@@ -180,7 +180,7 @@ impl Executions {
         wait: Option<Duration>,
     ) -> Result<Option<Execution>, Error> {
         let state = self.cluster.state();
-        if self.runs.is_stopping() || !state.all_members_support(cluster::state::Feature::Python) {
+        if self.runs.is_stopping() {
             return Ok(None);
         }
         let mut refusal = None;

@@ -97,8 +97,7 @@ impl Remote {
         serde_json::from_slice(&reply.into_inner().json).ok()
     }
 
-    /// Runs a request in a session on the remote node, using messages that the first release understands. With
-    /// `route`, that node finds or claims the session's owner first.
+    /// Runs a request in a session on the remote node. With `route`, that node finds or claims the session's owner first.
     pub async fn run(
         mut self,
         request: &ExecutionRequest,
@@ -118,20 +117,9 @@ impl Remote {
                     .await?
             }
         };
-        let broke_off = Error::BrokeOff {
-            node: self.node.clone(),
-        };
-        let execution = match (forwarded.execution, forwarded.id) {
-            (Some(execution), _) => execution,
-            (None, None) => return Err(broke_off),
-            // The run was admitted, so it must not be started again even if this query fails.
-            (None, Some(id)) => {
-                let (principal, owner) = (request.principal.clone(), request.owner.clone());
-                let caller = Caller::on_behalf_of(principal, owner, &id.to_string());
-                let execution = self.get(&caller, &id, wait.unwrap_or_default()).await;
-                execution.map_err(|_| broke_off)?
-            }
-        };
+        let execution = forwarded
+            .execution
+            .ok_or(Error::BrokeOff { node: self.node })?;
         Ok(Execution {
             is_replayed: forwarded.replayed,
             ..execution
@@ -228,7 +216,7 @@ impl Remote {
             after,
             as_client: false,
         };
-        self.open_stream(caller, id, request, parse_event).await
+        self.open_stream(caller, id, request).await
     }
 
     pub(crate) async fn follow_as_client(
@@ -241,16 +229,14 @@ impl Remote {
             after: 0,
             as_client: true,
         };
-        self.open_stream(caller, id, request, parse_client_event)
-            .await
+        self.open_stream(caller, id, request).await
     }
 
-    async fn open_stream<T: Send + 'static>(
+    async fn open_stream<T: DeserializeOwned + Send + 'static>(
         mut self,
         caller: &Caller,
         id: &ExecutionId,
         request: FollowRequest,
-        parse: fn(&[u8]) -> Option<T>,
     ) -> Result<BoxStream<'static, T>, Error> {
         let mut request = Request::new(request);
         caller.write_peer_headers(request.metadata_mut().as_mut());
@@ -266,7 +252,7 @@ impl Remote {
                 tracing::debug!(node, %status, "lost the event stream of a remote execution");
             })
             .ok()
-            .and_then(|item| parse(&item.event_json))
+            .and_then(|item| serde_json::from_slice::<T>(&item.event_json).ok())
         });
         let events = events
             .take_while(|event| ready(event.is_some()))
@@ -295,16 +281,6 @@ impl Remote {
             Error::Unreachable { node }
         })
     }
-}
-
-fn parse_event(json: &[u8]) -> Option<Event> {
-    serde_json::from_slice(json).ok()
-}
-
-/// An older node ignores `as_client` and sends plain events.
-fn parse_client_event(json: &[u8]) -> Option<ClientEvent> {
-    let event = serde_json::from_slice::<ClientEvent>(json).ok();
-    event.or_else(|| parse_event(json).map(ClientEvent::Output))
 }
 
 /// Extracts the remote service's error from a gRPC status. Returns `None` for other failures, such as transport errors.

@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::state::Feature;
 use common::caller::Caller;
 use sessions::{Scope, SessionId, Target};
 
@@ -37,9 +36,6 @@ impl Executions {
         scope: Option<Scope>,
         wait: Option<Duration>,
     ) -> Result<Option<Execution>, Error> {
-        if self.cluster.state().applied_level() < Feature::RunMarkers.level() {
-            return Ok(None);
-        }
         let Some(key) = Key::of(request, scope).filter(|key| !self.runs.has_key(key)) else {
             return Ok(None);
         };

@@ -5,8 +5,6 @@ use std::time::{Duration, Instant};
 
 use base::erased::boxed;
 use cluster::architecture::Architecture;
-use cluster::node::ProposeError;
-use cluster::state::Feature;
 use common::caller::Caller;
 use common::error_code::{CallerError as _, ErrorCode};
 use egress::StoredJournal;
@@ -260,16 +258,6 @@ impl Executions {
         self.runs.may_call_out(request.access.as_deref()) || request.client_tools.is_some()
     }
 
-    /// Whether this node's network rules may require approval for a call of the request.
-    pub fn may_need_approval(&self, request: &ExecutionRequest) -> bool {
-        self.runs.has_approval_rules()
-            && !request
-                .options
-                .allow_net
-                .as_ref()
-                .is_some_and(Vec::is_empty)
-    }
-
     /// Forwards a run to another node. Returns `None`, without sending the run, if that node does not answer a ping.
     pub(super) async fn run_there(
         &self,
@@ -279,16 +267,6 @@ impl Executions {
         wait: Option<Duration>,
         route: bool,
     ) -> Option<Result<Execution, Error>> {
-        if self.may_need_approval(request)
-            && self
-                .cluster
-                .state()
-                .known_node(node)
-                .is_some_and(|record| record.level < Feature::Approvals.level())
-        {
-            let error = sessions::Error::from(ProposeError::OlderMember { node });
-            return Some(Err(error.into()));
-        }
         let remote = Remote::to(&self.cluster, node).ok()?;
         if !self.peer_activity.is_answering(node, Instant::now()) && !self.answers_ping(node).await
         {

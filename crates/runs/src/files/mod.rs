@@ -265,7 +265,6 @@ impl Files {
         upload: Upload,
     ) -> Result<FileWriteResult, Error> {
         self.sessions()?;
-        self.workspaces().require_packs()?;
         let permit = self.upload_permit(&caller.owner).await?;
         let form = upload.form;
         let (uploaded, _references) =

@@ -1,4 +1,4 @@
-//! Reads the lock files of Yarn, pnpm and Bun. The worker reads npm's, whose contents older nodes also obey.
+//! Reads the lock files of Yarn, pnpm and Bun. The worker reads npm's.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;

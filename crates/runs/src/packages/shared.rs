@@ -8,7 +8,6 @@ use base::erased;
 use cluster::node::Cluster;
 use cluster::proto::PutPackage;
 use cluster::proto::command::Kind;
-use cluster::state::Feature;
 use common::util::clock::now_ms;
 use common::util::error_chain::error_chain;
 use sha2::{Digest as _, Sha256};
@@ -110,7 +109,7 @@ impl Store {
 
     async fn store(&self, id: SharedId, files: &PackageFiles) -> Result<(), blobs::Error> {
         let state = self.cluster.state();
-        if files.blob_bytes() > self.all_bytes_max || !state.all_members_support(Feature::Packs) {
+        if files.blob_bytes() > self.all_bytes_max {
             return Ok(());
         }
         let known = state.package(&id.0).await?;

@@ -18,8 +18,6 @@ use super::{ExpectedRun, Runs};
 pub(crate) struct Destination {
     pub node: u64,
     pub incarnation: u64,
-    /// Whether all members supported markers at the time of the handover.
-    pub commits_markers: bool,
 }
 
 /// The redirects, bounded by count and age like the executions in the registry.
@@ -183,7 +181,6 @@ mod tests {
         Destination {
             node,
             incarnation: 1,
-            commits_markers: true,
         }
     }
 

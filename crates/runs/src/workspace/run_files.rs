@@ -183,8 +183,7 @@ impl Workspace {
         }
         let packing = match is_kept {
             false => Packing::WhenFull,
-            true if self.all.require_packs().is_ok() => Packing::AtTheEnd,
-            true => Packing::Never,
+            true => Packing::AtTheEnd,
         };
         let mut terms = RunFileSettings {
             workspace_mb: self.all.0.workspace_mb,

@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 
 use base::erased::spawn_blocking;
 use bytes::Bytes;
-use cluster::node::{Cluster, DiskLevel, ProposeError};
-use cluster::state::Feature;
+use cluster::node::{Cluster, DiskLevel};
 use common::caller::Owner;
 use common::config::WorkspaceConfig;
 use futures::stream::{self, BoxStream};
@@ -123,18 +122,6 @@ impl Workspaces {
     /// Whether code can modify files on the host.
     pub fn has_writable_mount(&self) -> bool {
         self.0.mounts.has_writable()
-    }
-
-    /// Checks that every cluster member supports commits with packs and requests with files.
-    ///
-    /// # Errors
-    /// Fails if a member is too old, or when running standalone.
-    pub(crate) fn require_packs(&self) -> Result<(), sessions::Error> {
-        let (cluster, _) = self.0.node.as_ref().ok_or(sessions::Error::Off)?;
-        match cluster.state().member_below(Feature::Packs) {
-            Some(node) => Err(ProposeError::OlderMember { node }.into()),
-            None => Ok(()),
-        }
     }
 
     /// Makes a stream of packs fail before the first pack that exceeds the storage quota of `owner`.

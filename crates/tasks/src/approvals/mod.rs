@@ -14,9 +14,7 @@ use base::erased::boxed;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{ApprovalDecision, DecideApproval, Reason, TaskRecord};
-use cluster::state::{
-    APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, Feature, PAGE_ROWS_MAX,
-};
+use cluster::state::{APPROVAL_OUTCOME_BYTES_MAX, APPROVAL_REASON_BYTES_MAX, PAGE_ROWS_MAX};
 use common::audit::AuditNote;
 use common::caller::{Caller, Owner, Principal, Role};
 use common::config::Config;
@@ -75,10 +73,6 @@ impl Approvals {
         let (config, inner) = (&self.config, &self.tasks.inner);
         (!config.tools.approve.is_empty() || config.net.rules.iter().any(|it| it.approve))
             && inner.executions.has_sessions()
-            && inner
-                .cluster
-                .state()
-                .all_members_support(Feature::Approvals)
     }
 
     /// Checks that the caller may decide the approvals of a task that `author` started. On the channel
@@ -244,8 +238,7 @@ impl Approvals {
                 return Err(ApprovalError::Contributor.into());
             }
             let command = Kind::DecideApproval(DecideApproval {
-                excludes_contributors: excludes_contributors
-                    && state.all_members_support(Feature::Contributors),
+                excludes_contributors,
                 ..command(&approval, &decision)?
             });
             let committed = Proposal::new(cluster, command, caller.writer(), deadline)

@@ -124,7 +124,6 @@ fn backup_health<'a>(report: &ClusterReport<'a>) -> Option<&'a cluster::proto::B
         .as_ref()
 }
 
-/// Only the leader's report counts, because a leader of an earlier release does not record its backups.
 fn pending_backup(report: &ClusterReport<'_>) -> Option<ClusterProblem> {
     let backups = report.leader()?.backups.as_ref()?;
     (backups.awaits_first && backups.failure.is_empty()).then(|| BACKUP_PENDING.in_general())

@@ -150,20 +150,16 @@ pub fn preview_copy(config: &Config, name: &str) -> Result<CopyPreview, Error> {
 }
 
 impl Projects {
-    /// Copies a project into a new session. Without `may_copy_ignored`, each dependency directory becomes one link.
+    /// Copies a project into a new session.
     pub(crate) async fn copy_into(
         &self,
         caller: &Caller,
         name: &str,
         session: &str,
-        may_copy_ignored: bool,
     ) -> Result<ProjectCopy, Error> {
         let _permit = self.copies.permits.acquire(&caller.owner).await;
         let project = Arc::new(self.open(name).await?);
-        let mut settings = self.copies.settings(name);
-        if !may_copy_ignored {
-            settings.entries_max = 0;
-        }
+        let settings = self.copies.settings(name);
         let info = Box::pin(self.files.sessions()?.info(caller, session)).await;
         let start = HeapId::to_record(info.map_err(files::Error::from)?.heap);
         let origin = format!("{:?} {name:?} {start:?}", caller.owner);

@@ -57,11 +57,11 @@ impl CopyPlan {
 
     /// The problems that an operator can correct.
     pub fn warnings(&self, settings: &CopySettings) -> Vec<String> {
-        let cause = |key: &str| match settings.entries_max {
-            0 => "a node of the cluster has not been upgraded".to_owned(),
-            entries_max => format!(
+        let entries_max = settings.entries_max;
+        let cause = |key: &str| {
+            format!(
                 "a copy would exceed `{key}` of [agents], three quarters of --workspace-mb, or {entries_max} files"
-            ),
+            )
         };
         let linked = format!(
             "The installed packages in these directories are read-only, because {}",

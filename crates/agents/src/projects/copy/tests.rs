@@ -72,18 +72,18 @@ fn finds_dependencies_at_any_depth_and_under_any_name() {
         plan.excluded.contains("api/.venv/new.py") && !plan.excluded.contains(".venv/committed.py")
     );
 
-    let mixed_cluster = CopySettings {
+    let no_entries = CopySettings {
         entries_max: 0,
         ..settings(&[])
     };
-    let plan = CopyPlan::new(&shop, &mixed_cluster).unwrap();
+    let plan = CopyPlan::new(&shop, &no_entries).unwrap();
     assert_eq!(plan.linked, expected[1..]);
     assert_eq!(
         environment(&plan)[0],
         "api/.venv -> /mnt/projects/shop/api/.venv"
     );
     assert!(plan.tracked.iter().all(|entry| entry.path != "api/.venv"));
-    assert!(plan.warnings(&mixed_cluster)[0].contains("not been upgraded"));
+    assert!(plan.warnings(&no_entries)[0].contains("or 0 files"));
 }
 
 #[test]

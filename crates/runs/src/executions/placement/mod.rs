@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 use base::erased;
 use cluster::node::{Cluster, DiskLevel};
 use cluster::proto::{RunCapacity, RunOffer};
-use cluster::state::Feature;
 use common::caller::Owner;
 use common::config::Config;
 
@@ -84,9 +83,7 @@ impl Placement {
     }
 
     fn is_available(&self) -> bool {
-        self.ready.get() == NodeState::Ok
-            && self.cluster.disk_level() == DiskLevel::Roomy
-            && self.cluster.state().all_members_support(Feature::Handovers)
+        self.ready.get() == NodeState::Ok && self.cluster.disk_level() == DiskLevel::Roomy
     }
 
     fn sample(&self, node: u64) {
@@ -171,14 +168,7 @@ impl Placement {
                 && let Some(is_accepted) = remote.offer(offer.clone()).await
             {
                 if is_accepted {
-                    return Some(Destination {
-                        node,
-                        incarnation,
-                        commits_markers: self
-                            .cluster
-                            .state()
-                            .all_members_support(Feature::RunMarkers),
-                    });
+                    return Some(Destination { node, incarnation });
                 }
                 Pause {
                     until: Instant::now() + DECLINED_PAUSE,

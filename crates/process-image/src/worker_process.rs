@@ -242,31 +242,23 @@ impl WorkerProcess {
             sockets.orders.1.as_fd(),
         ];
         descriptors.extend(image.map(AsFd::as_fd));
-        self.send_descriptors(role, &descriptors, likely)
+        send_handoff(&self.handoff, role, self.layers, &descriptors, likely)
     }
 
     fn request_fork(&self, role: Role, descriptors: &[BorrowedFd<'_>]) -> io::Result<()> {
-        self.send_descriptors(role, descriptors, &PageSet::new())?;
+        send_handoff(
+            &self.handoff,
+            role,
+            self.layers,
+            descriptors,
+            &PageSet::new(),
+        )?;
         send(
             &self.orders,
             worker_protocol::ORDER_TO_FORK,
             SendFlags::NOSIGNAL,
         )?;
         Ok(())
-    }
-
-    fn send_descriptors(
-        &self,
-        role: Role,
-        descriptors: &[BorrowedFd<'_>],
-        likely: &PageSet,
-    ) -> io::Result<()> {
-        let handoff = Handoff {
-            role,
-            node_pid: std::process::id(),
-            layers: self.layers,
-        };
-        send_handoff(&self.handoff, handoff, descriptors, likely)
     }
 }
 
@@ -313,17 +305,23 @@ impl Drop for RunProcess {
 /// Maximum number of pages worth copying speculatively, before a run is known to write them.
 pub const LIKELY_PAGES_MAX: u64 = 512;
 
-/// Sends a [`Handoff`] with the descriptors that its role requires and a hint of the pages that the process will
-/// probably write. The hint is omitted if it has too many pages or ranges.
+/// Sends a [`Handoff`] from this process, with the descriptors that its role requires and a hint of the pages that the
+/// worker will probably write. The hint is omitted if it has too many pages or ranges.
 ///
 /// # Errors
 /// Fails if the socket is closed or full.
 pub fn send_handoff(
     socket: &OwnedFd,
-    handoff: Handoff,
+    role: Role,
+    layers: u32,
     descriptors: &[BorrowedFd<'_>],
     likely: &PageSet,
 ) -> io::Result<()> {
+    let handoff = Handoff {
+        role,
+        node_pid: std::process::id(),
+        layers,
+    };
     assert!(
         descriptors.len() == handoff.role.descriptors(),
         "{} descriptors for {handoff:?}",

@@ -9,7 +9,7 @@ use std::time::Duration;
 use base::erased::spawn_blocking;
 use futures::future::join_all;
 use worker_protocol::{
-    Handoff, PROTOCOL_VERSION, Role, Start, ToWorker, ZygoteReady, from_worker, layer, to_worker,
+    PROTOCOL_VERSION, Role, Start, ToWorker, ZygoteReady, from_worker, layer, to_worker,
 };
 
 use super::engine::Engine;
@@ -210,12 +210,6 @@ async fn load_base_image(
 ) -> Result<ControlSockets, StartError> {
     let (forking, channel) = PendingChild::pair().map_err(StartError::Socket)?;
     let (sockets, [handoff, orders]) = ControlSockets::pair().map_err(StartError::Socket)?;
-    let role = Role::Enter;
-    let message = Handoff {
-        role,
-        node_pid: std::process::id(),
-        layers,
-    };
     let descriptors = [
         channel.as_fd(),
         handoff.as_fd(),
@@ -223,7 +217,7 @@ async fn load_base_image(
         engine.image(),
     ];
     first
-        .send_descriptors(message, &descriptors)
+        .send_descriptors(Role::Enter, layers, &descriptors)
         .map_err(StartError::Socket)?;
     drop((channel, handoff, orders));
     program

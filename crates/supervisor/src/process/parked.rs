@@ -11,7 +11,7 @@ use rustix::net::{
 };
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
-use worker_protocol::{Handoff, ORDER_TO_CONTINUE, ORDER_TO_FORK, Role};
+use worker_protocol::{ORDER_TO_CONTINUE, ORDER_TO_FORK, Role};
 
 use super::Process;
 use super::child::{Child, PendingChild};
@@ -84,10 +84,11 @@ impl ControlSockets {
     /// Sends a process the descriptors for its role.
     pub fn send_descriptors(
         &self,
-        handoff: Handoff,
+        role: Role,
+        layers: u32,
         descriptors: &[BorrowedFd<'_>],
     ) -> io::Result<()> {
-        send_handoff(&self.handoff, handoff, descriptors, &PageSet::new())
+        send_handoff(&self.handoff, role, layers, descriptors, &PageSet::new())
     }
 }
 
@@ -155,12 +156,7 @@ impl ParkedProcess {
         descriptors: &[BorrowedFd<'_>],
         likely: &PageSet,
     ) -> io::Result<()> {
-        let handoff = Handoff {
-            role,
-            node_pid: std::process::id(),
-            layers: self.layers,
-        };
-        send_handoff(&self.handoff, handoff, descriptors, likely)
+        send_handoff(&self.handoff, role, self.layers, descriptors, likely)
     }
 
     /// Sends only the fork order. The descriptors must have been sent already.

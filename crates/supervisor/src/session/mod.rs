@@ -6,7 +6,8 @@
 //! node reads from outside while both processes are parked.
 //!
 //! * `entry`: loads an image into a process; `session_process`: a parked process; `heap_file`: the file it maps.
-//! * `prefork`: the pre-forked process for the next run; `attempt`: a run that is not committed yet.
+//! * `single_run`: takes one fork through a run; `attempt`: a run that is not committed yet.
+//! * `next_process`: chooses the process for the next run; `prefork`: a fork that is made for it in advance.
 //! * `spare`: reuses the previous process after a small run, in place of that fork.
 //! * `shared_base`: one parent process for the first runs of many sessions.
 //! * `in_place`: lets a durable program continue in one process.
@@ -27,6 +28,7 @@ mod heap_file;
 mod idle_collection;
 mod in_place;
 mod limits;
+mod next_process;
 mod page_overhead;
 mod prefork;
 mod probe;
@@ -34,6 +36,7 @@ pub(crate) mod process_group;
 mod remap;
 mod session_process;
 mod shared_base;
+mod single_run;
 mod spare;
 mod teardown;
 mod template;
@@ -55,33 +58,22 @@ pub use limits::StateLimits;
 use page_overhead::PageOverhead;
 pub use page_overhead::RemapUrgency;
 use prefork::{PreforkTask, ReadyProcess};
-use probe::ProcessProbe;
-use process_group::GroupGuard;
-use process_image::capture::CatchUp;
 use process_image::fold::Overlay;
 use process_image::{ImageHeader, PageSet, Shadow, StateId};
 pub use remap::StateSource;
-use rustix::process::Pid;
 use session_process::SessionProcess;
 pub(super) use shared_base::SharedBase;
 use teardown::DelayedTeardown;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
-use worker_protocol::{ErrorKind, ToWorker};
 
 use super::engine::Engine;
 use super::handle::Workers;
-use super::run::{self, ChannelOutcome, Collection};
-use super::{FinishedRun, OomCause, Outcome, RunHost, RunLimits, RunRequest};
-use crate::memory_budget::MemoryClaim;
-use crate::process::priority::SchedulingClass;
-use crate::run_monitor::RunMonitor;
+use super::run::{self, Collection};
+use super::{FinishedRun, OomCause, Outcome, RunHost, RunRequest};
 
 /// Time limit for garbage collection after a run: about 100 times what a large heap needs.
 const COLLECTION_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Maximum time to wait for unauthorized processes to exit after they are killed.
-const END_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The initial state of a session.
 #[derive(Debug)]
@@ -327,281 +319,6 @@ impl Session {
             .run_once(&frame, &limits, &mut collection, host, &cancel, false)
             .await?;
         Ok(ended)
-    }
-
-    /// Takes a fork, runs the frame in it, captures its changes, and prepares the process for the next run.
-    async fn run_once(
-        &mut self,
-        frame: &ToWorker,
-        limits: &RunLimits,
-        collection: &mut Collection,
-        host: &dyn RunHost,
-        cancel: &CancellationToken,
-        may_commit: bool,
-    ) -> Result<(FinishedRun, Result<Successor, CommitRefusal>), SessionError> {
-        // Wait for the fork of an aborted run. Until it is ready it is untracked, and would look unauthorized.
-        if let Some(undecided) = self.undecided.take() {
-            drop(undecided.await);
-        }
-        self.due_collection = None;
-        // The pages that a collection has copied are not the run's doing.
-        let collected_bytes = std::mem::take(&mut self.collected_bytes);
-        let limits = &RunLimits {
-            memory_bytes_max: limits.memory_bytes_max.saturating_add(collected_bytes),
-            ..*limits
-        };
-        let (mut ready, group) = self.take_isolated().await?;
-        let pid = ready.child.process().pid();
-        let (mut ended, share) = self
-            .execute(&mut ready, frame, limits, collection, host, cancel)
-            .await;
-        let mut successor = match &ended.outcome {
-            Outcome::Done(done) if may_commit && run::should_commit(frame, done) => {
-                host.memory().inspect(|claim| claim.begin_capture());
-                self.capture(
-                    ready,
-                    self.limits.for_run(frame),
-                    limits.memory_bytes_max,
-                    share,
-                )
-                .await
-            }
-            _ => {
-                drop(ready);
-                Err(CommitRefusal::NotDone)
-            }
-        };
-        let is_stopped = host.memory().is_some_and(MemoryClaim::detach);
-        if let Err(refusal) = &mut successor
-            && (is_stopped || (refusal.suggests_death() && self.workers.take_oom_kill()))
-        {
-            ended.outcome = Outcome::OutOfMemory(OomCause::System);
-            *refusal = CommitRefusal::NotDone;
-        }
-        // A worker exits after its parser has overflowed the stack. No code has run, so its error is the whole result.
-        if let (Err(refusal), Outcome::Done(done)) = (&mut successor, &ended.outcome)
-            && refusal.suggests_death()
-            && done
-                .error
-                .as_ref()
-                .is_some_and(|error| error.kind() == ErrorKind::Syntax)
-        {
-            *refusal = CommitRefusal::NotDone;
-        }
-        match (&mut successor, group) {
-            (Ok(successor), group) => {
-                // The process is parked now, so its CPU time is final.
-                ended.cpu = successor.parked.line.process().cpu_time();
-                successor.group = group;
-                self.plan_next_run(successor, &ended.outcome);
-            }
-            (Err(refusal), Some(group)) => self.discard_group(group, pid, refusal, &ended.outcome),
-            (Err(_), None) => self.replace_fork(frame, &ended.outcome).await,
-        }
-        Ok((ended, successor))
-    }
-
-    /// Sends the frame to a fork and waits for its outcome. Also returns the scheduling class that the run started in.
-    async fn execute(
-        &mut self,
-        ready: &mut ReadyProcess,
-        frame: &ToWorker,
-        limits: &RunLimits,
-        collection: &mut Collection,
-        host: &dyn RunHost,
-        cancel: &CancellationToken,
-    ) -> (FinishedRun, SchedulingClass) {
-        let started = Instant::now();
-        let mut monitor = RunMonitor::in_session(ready.child.process());
-        let share = host.report_cpu_time(Duration::ZERO);
-        monitor.priority.set(share);
-        let teardown = self.teardown.take();
-        let channel_outcome = tokio::select! {
-            biased;
-            channel_outcome = run::drive(
-                &mut ready.child.get_mut().child,
-                frame,
-                limits,
-                &mut monitor,
-                collection,
-                host,
-                cancel,
-            ) => channel_outcome,
-            // Polled after the frame has been sent, so the previous process is torn down while the code runs.
-            never = async {
-                drop(teardown);
-                std::future::pending::<ChannelOutcome>().await
-            } => never,
-        };
-        // This process may become the session, and its forks would inherit its scheduling class.
-        monitor.priority.set(SchedulingClass::Even);
-        // CPU time of this run only. For a dead process it is available until the process is reaped.
-        let cpu = ready.child.get().child.process().cpu_time();
-        let outcome = match channel_outcome {
-            ChannelOutcome::Outcome(outcome) => outcome,
-            // Even if the frame was never read and the run did not start, report that the fork died.
-            ChannelOutcome::Gone { .. } => {
-                let exit = ready.child.end().await;
-                self.workers.cause_of_death(exit)
-            }
-        };
-        let ended = FinishedRun {
-            outcome,
-            duration: started.elapsed(),
-            cpu,
-        };
-        (ended, share)
-    }
-
-    /// Decides whether the run after `successor` continues in place, uses a spare or needs a fork, and orders that fork.
-    fn plan_next_run(&mut self, successor: &mut Successor, outcome: &Outcome) {
-        let paused = match outcome {
-            Outcome::Done(done) => done.paused.as_ref(),
-            _ => None,
-        };
-        successor.can_continue &= paused.is_some_and(|paused| !paused.is_idle);
-        // A shared process can become neither a spare nor an outdated parent.
-        if successor.group.is_some() {
-            successor.catch_up = None;
-            successor.can_continue = false;
-        }
-        // An idle durable program is about to release its process, so do not prepare another.
-        if paused.is_some_and(|paused| paused.is_idle) {
-            successor.catch_up = None;
-        } else if self.is_pinned {
-            self.next = Some(self.fork_ahead(&self.parked, &successor.parked.likely));
-        } else if successor.catch_up.is_none() && !successor.can_continue {
-            self.undecided = Some(self.fork_ahead(&successor.parked, &successor.parked.likely));
-        }
-    }
-
-    /// Kills the process group of a discarded run that was forked from a shared process.
-    fn discard_group(
-        &self,
-        group: GroupGuard,
-        leader: Pid,
-        refusal: &CommitRefusal,
-        outcome: &Outcome,
-    ) {
-        drop(group);
-        // Only a run that failed can have left many dead processes. The orphan reaper finds single ones.
-        let is_clean = matches!(
-            (refusal, outcome),
-            (CommitRefusal::NotDone, Outcome::Done(_))
-        );
-        if !is_clean {
-            self.workers.supply().watch_retired_group(leader);
-        }
-    }
-
-    /// Kills any processes that the fork of a discarded run has created, and orders the next fork.
-    async fn replace_fork(&mut self, frame: &ToWorker, outcome: &Outcome) {
-        let pid = self.parked.line.process().pid();
-        let killed = process_group::kill_untracked_and_wait(pid);
-        drop(tokio::time::timeout(END_TIMEOUT, killed).await);
-        // No run follows a durable program whose final state is discarded.
-        let is_last = matches!(outcome, Outcome::Done(done) if !run::should_commit(frame, done));
-        if !is_last {
-            self.prepare();
-        }
-    }
-
-    /// Waits until the fork is parked, and reads its changes on the capture thread.
-    async fn capture(
-        &self,
-        ready: ReadyProcess,
-        limits: StateLimits,
-        memory_bytes_max: u64,
-        share: SchedulingClass,
-    ) -> Result<Successor, CommitRefusal> {
-        let parent = self.parked.clone();
-        let engine = Arc::clone(self.engine());
-        let state = self.state;
-        let shadow = self.shadow.clone();
-        let captured = move || {
-            let deadline = Instant::now() + limits.capture_timeout;
-            let probe = ProcessProbe::open(ready.child.process().pid())
-                .map_err(|error| CommitRefusal::Scan(error.into()));
-            let successor = probe.and_then(|probe| {
-                probe.wait_until_parked(memory_bytes_max, deadline)?;
-                capture::successor(
-                    &engine,
-                    state,
-                    &parent,
-                    ready,
-                    &probe,
-                    &limits,
-                    shadow.as_deref(),
-                )
-            });
-            let parked = successor
-                .as_ref()
-                .ok()
-                .map(|successor| successor.parked.clone());
-            let rest = move || {
-                if let Some(parked) = parked {
-                    parked.page_table_bytes();
-                }
-            };
-            (successor, rest)
-        };
-        self.workers.captures().run(share, captured).await
-    }
-
-    /// Returns a process that is ready for a frame: the pre-forked one, or a new fork.
-    async fn take_ready(&mut self) -> Result<ReadyProcess, SessionError> {
-        const ATTEMPTS_MAX: usize = 3;
-        for _ in 0..ATTEMPTS_MAX {
-            self.prepare();
-            let next = self.next.take().ok_or(SessionError::Gone)?;
-            match next.await {
-                Ok(Ok(ready)) if !ready.child.get().child.is_closed() => return Ok(ready),
-                // Another fork would fail in the same way.
-                Ok(Err(error))
-                    if matches!(
-                        error.kind(),
-                        io::ErrorKind::TimedOut | io::ErrorKind::OutOfMemory
-                    ) =>
-                {
-                    break;
-                }
-                _ => {}
-            }
-        }
-        Err(SessionError::Gone)
-    }
-
-    /// Pre-forks the process for the next run, unless there is one already.
-    fn prepare(&mut self) {
-        if self.next.is_some() || self.parked.is_outdated {
-            return;
-        }
-        self.next = Some(self.fork_ahead(&self.parked, &self.parked.likely));
-    }
-
-    /// After a commit, either makes the previous process (`before`) the spare for the next run, or retires it.
-    fn reuse_or_retire(&mut self, before: Arc<SessionProcess>, catch_up: Option<CatchUp>) {
-        let Some(catch_up) = catch_up else {
-            self.teardown = Some(DelayedTeardown::new(before));
-            return;
-        };
-        let Ok(before) = Arc::try_unwrap(before) else {
-            // The previous process is still being read. It is killed when the last reference is dropped.
-            return self.prepare();
-        };
-        let (after, supply) = (self.parked.clone(), self.workers.supply().clone());
-        let bytes_max = self.limits.page_table_bytes_max;
-        self.next = Some(spare::prepare((before, catch_up), after, supply, bytes_max));
-    }
-
-    fn fork_ahead(&self, parked: &Arc<SessionProcess>, likely: &PageSet) -> PreforkTask {
-        let supply = self.workers.supply().clone();
-        prefork::fork(
-            parked.clone(),
-            likely.clone(),
-            supply,
-            self.limits.page_table_bytes_max,
-        )
     }
 
     /// Kills the session's processes and waits until they are reaped.

@@ -67,7 +67,11 @@ impl Session {
     }
 
     /// After a commit, either makes the previous process (`before`) the spare for the next run, or retires it.
-    pub(super) fn reuse_or_retire(&mut self, before: Arc<SessionProcess>, catch_up: Option<CatchUp>) {
+    pub(super) fn reuse_or_retire(
+        &mut self,
+        before: Arc<SessionProcess>,
+        catch_up: Option<CatchUp>,
+    ) {
         let Some(catch_up) = catch_up else {
             self.teardown = Some(DelayedTeardown::new(before));
             return;

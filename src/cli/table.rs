@@ -1,4 +1,7 @@
 //! Tables that fit the width of a terminal.
+//!
+//! `comfy-table` would replace only the padding: it passes control characters on, and cannot continue a wide table in a
+//! second block, which is how ids stay whole.
 
 use std::os::fd::AsFd;
 
@@ -56,7 +59,7 @@ struct Column {
     is_text: bool,
 }
 
-/// A table, built column by column. A column whose cells are all empty is omitted.
+/// A table, built column by column.
 #[derive(Default)]
 pub struct Table {
     columns: Vec<Column>,
@@ -80,26 +83,29 @@ impl Table {
     }
 
     fn with_column(mut self, header: &str, mut cells: Vec<String>, is_text: bool) -> Self {
-        if cells.is_empty() || cells.iter().any(|cell| !cell.is_empty()) {
-            cells.insert(0, header.to_owned());
-            let cells: Vec<String> = cells.iter().map(|cell| single_line(cell)).collect();
-            let width = cells
-                .iter()
-                .map(|cell| cell.as_str().width())
-                .max()
-                .unwrap_or(0);
-            self.columns.push(Column {
-                cells,
-                width,
-                is_text,
-            });
-        }
+        cells.insert(0, header.to_owned());
+        let cells: Vec<String> = cells.iter().map(|cell| single_line(cell)).collect();
+        let width = cells.iter().map(|cell| cell.as_str().width()).max();
+        self.columns.push(Column {
+            cells,
+            width: width.unwrap_or(0),
+            is_text,
+        });
         self
     }
 
+    /// Renders every column in full, for a pipe or a file.
+    pub fn render_full(&self) -> String {
+        render_block(&self.columns.iter().collect::<Vec<_>>(), usize::MAX)
+    }
+
     /// Renders lines of at most `width` columns. If shortening the text is not enough, the remaining columns continue
-    /// in another block, which repeats the first column.
+    /// in another block, which repeats the first column. A column whose cells are all empty is omitted.
     pub fn render(mut self, width: usize) -> String {
+        self.columns.retain(|column| {
+            let rows = &column.cells[1..];
+            rows.is_empty() || rows.iter().any(|cell| !cell.is_empty())
+        });
         self.shrink(width);
         let Some((key, others)) = self.columns.split_first() else {
             return String::new();
@@ -181,6 +187,16 @@ mod tests {
             table()
                 .render(20)
                 .ends_with("\n\nID  RUNS\n1   123456\n2   7")
+        );
+    }
+
+    #[test]
+    fn a_full_table_has_every_column_but_no_control_character() {
+        assert_eq!(
+            table().render_full(),
+            "ID  OWNER  CODE                        RUNS\n\
+             1          a b                         123456\n\
+             2          日本語のとても長い文❤️❤️❤️  7"
         );
     }
 

@@ -3,6 +3,7 @@
 use agents::Agent;
 use agents::code_tool::strip_escapes;
 use common::util::clock::now_ms;
+use common::util::duration;
 use jiff::Timestamp;
 use runs::templates::Template;
 use tasks::TaskStatus;
@@ -72,7 +73,7 @@ pub fn reflog(rows: &[LeftHeapBody]) -> Table {
 /// The table of `task list`.
 pub fn tasks(rows: &[TaskBody]) -> Table {
     let title = |row: &TaskBody| row.name.as_ref().unwrap_or(&row.summary).clone();
-    let took = |row: &TaskBody| row.duration_ms.map(duration).unwrap_or_default();
+    let took = |row: &TaskBody| row.duration_ms.map(duration::rounded).unwrap_or_default();
     Table::default()
         .column("ID", rows.iter().map(|row| short_id(&row.task_id)))
         .column("STATUS", rows.iter().map(|row| task_status(row).to_owned()))
@@ -181,18 +182,6 @@ pub fn age(time: &str) -> String {
     };
     match now_ms().saturating_sub(parsed.as_millisecond().unsigned_abs()) {
         0..1000 => "now".to_owned(),
-        ms => format!("{} ago", duration(ms)),
+        ms => format!("{} ago", duration::rounded(ms)),
     }
-}
-
-fn duration(ms: u64) -> String {
-    let units: [(u64, &str); 4] = [
-        (86_400_000, "d"),
-        (3_600_000, "h"),
-        (60_000, "m"),
-        (1000, "s"),
-    ];
-    let largest = units.into_iter().find(|(unit_ms, _)| ms >= *unit_ms);
-    let (unit_ms, unit) = largest.unwrap_or((1, "ms"));
-    format!("{}{unit}", ms / unit_ms)
 }

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use agents::code_tool::{Features, bounded_list, duration};
+use agents::code_tool::{Features, bounded_list};
 use common::config::RunConfig;
+use common::util::duration;
 
 /// Some clients show a model only this much of the instructions, and no tool descriptions until it asks for them.
 const SUMMARY_BYTES_MAX: usize = 250;
@@ -94,7 +95,7 @@ pub(super) fn instructions(
     location: DataLocation<'_>,
 ) -> String {
     let mut text = " Each run has its own sandboxed V8 process.".to_owned();
-    let most = duration(config.limits.timeout_ms.max);
+    let most = duration::exact(config.limits.timeout_ms.max);
     let run_js = format!(
         " Use run_js to run code and get the result. A run's timeout can be raised to at most {most}."
     );
@@ -164,7 +165,7 @@ pub(super) fn execution_start_description(config: &RunConfig, features: Features
     };
     format!(
         "{start} returns an execution_id at once. `timeout_ms` defaults to its maximum, {}. {}",
-        duration(config.limits.timeout_ms.max),
+        duration::exact(config.limits.timeout_ms.max),
         retention(config)
     )
 }
@@ -173,7 +174,7 @@ pub(super) fn execution_start_description(config: &RunConfig, features: Features
 fn retention(config: &RunConfig) -> String {
     format!(
         "The result is kept in memory for {}.",
-        duration(config.execution_ttl_secs.saturating_mul(1000)),
+        duration::exact(config.execution_ttl_secs.saturating_mul(1000)),
     )
 }
 
@@ -191,7 +192,7 @@ mod tests {
         config.limits.heap_mb.default = 77;
         config.execution_ttl_secs = 7200;
         let text = run_js_description(&config, Features::default());
-        assert!(text.contains("1.5 seconds and 77 MB"), "{text}");
+        assert!(text.contains("1 second 500 milliseconds and 77 MB"), "{text}");
         assert!(retention(&config).contains("for 2 hours"));
         assert!(
             instructions(&config, true, |_| true, DataLocation::Elsewhere)

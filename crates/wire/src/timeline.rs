@@ -1,5 +1,6 @@
 //! JSON types for a task's timeline.
 
+use common::util::duration;
 use runs::run::program::timeline::{TimelineEvent, TimelineEventKind, TimelineEventState};
 use serde::{Deserialize, Serialize};
 use tasks::TimelinePage;
@@ -108,31 +109,13 @@ fn prefixed(prefix: &str, text: &str) -> String {
     }
 }
 
-/// Formats a duration in its largest unit, with at most one decimal.
-fn duration_text(ms: u64) -> String {
-    let units = [
-        (86_400_000, "d"),
-        (3_600_000, "h"),
-        (60_000, "min"),
-        (1000, "s"),
-    ];
-    let (unit_ms, unit): (u64, &str) = units
-        .into_iter()
-        .find(|(unit_ms, _)| ms >= *unit_ms)
-        .unwrap_or((1, "ms"));
-    format!(
-        "{} {unit}",
-        (ms as f64 * 10.0 / unit_ms as f64).round() / 10.0
-    )
-}
-
 fn summary(event: &TimelineEvent) -> String {
     use TimelineEventKind::{Approval, Attempt, Call, Move, Omitted, Question, Signal, Sleep};
     use TimelineEventState::{Failed, Succeeded, Waiting};
     let subject = &event.subject;
     let detail = prefixed(": ", &event.detail);
     let by = prefixed(" by ", &event.decided_by);
-    let length = duration_text(event.until_ms.unwrap_or(0).saturating_sub(event.started_ms));
+    let length = duration::rounded(event.until_ms.unwrap_or(0).saturating_sub(event.started_ms));
     match (event.kind, event.state) {
         (Call, _) => call_summary(event),
         (Sleep, Waiting) => format!("Sleeping for {length}"),

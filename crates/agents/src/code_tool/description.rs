@@ -1,6 +1,7 @@
 //! The description of `run_js`. Some clients truncate long descriptions, so this node's features come early.
 
 use common::config::{LimitOverrides, RunConfig};
+use common::util::duration;
 
 use super::features::{
     Features, SEARCH_IN_CODE, mount_access, network_access, package_access, process_env,
@@ -106,23 +107,7 @@ fn limits(config: &RunConfig, overrides: &LimitOverrides) -> String {
         .timeout_ms
         .unwrap_or(config.limits.timeout_ms.default);
     let heap_mb = overrides.heap_mb.unwrap_or(config.limits.heap_mb.default);
-    format!("{} and {heap_mb} MB of memory", duration(timeout_ms))
-}
-
-/// Formats a duration in words, such as "2 minutes".
-pub fn duration(ms: u64) -> String {
-    match ms {
-        0..1000 => format!("{ms} ms"),
-        _ if ms.is_multiple_of(3_600_000) => plural(ms / 3_600_000, "hour"),
-        _ if ms.is_multiple_of(60_000) => plural(ms / 60_000, "minute"),
-        _ if ms.is_multiple_of(1000) => plural(ms / 1000, "second"),
-        _ => format!("{:.1} seconds", ms as f64 / 1000.0),
-    }
-}
-
-fn plural(count: u64, unit: &str) -> String {
-    let s = if count == 1 { "" } else { "s" };
-    format!("{count} {unit}{s}")
+    format!("{} and {heap_mb} MB of memory", duration::exact(timeout_ms))
 }
 
 #[cfg(test)]

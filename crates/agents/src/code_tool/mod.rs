@@ -22,7 +22,7 @@ pub use self::causes::without_repeated_cause;
 pub use self::databases::TcpAccess;
 use self::databases::is_tcp_entry;
 pub use self::definition::{CodeTool, CodeToolDefinition};
-pub use self::description::{duration, run_js_description};
+pub use self::description::run_js_description;
 pub use self::escapes::strip_escapes;
 pub use self::features::{Features, Permissions, bounded_list, reachable_hosts};
 pub(crate) use self::python::agent_python_description;

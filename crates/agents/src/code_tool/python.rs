@@ -1,10 +1,10 @@
 //! The description of `run_python`, and Python's form of an error.
 
 use common::config::{LimitOverrides, PythonConfig, RunConfig};
+use common::util::duration;
 use runs::run::python_defaults;
 
 use super::TcpAccess;
-use super::description::duration;
 use super::features::{Features, bounded_list, mount_access, secret_access, server_names};
 
 /// Approximate maximum length of the list of packages, which keeps the MCP tool within 400 tokens.
@@ -65,7 +65,7 @@ pub(super) fn code_only_description(
         "{} {state}\n{}\nLong text is truncated, so filter in the code. The limits are {} and {} MB of memory.",
         introduction(config, features.tcp.is_some()),
         access(features, SEARCH_IN_PYTHON),
-        duration(overrides.timeout_ms.unwrap_or(defaults.timeout_ms)),
+        duration::exact(overrides.timeout_ms.unwrap_or(defaults.timeout_ms)),
         overrides.memory_mb.unwrap_or(defaults.memory_mb),
     )
 }

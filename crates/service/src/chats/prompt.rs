@@ -1,8 +1,8 @@
 //! The system prompt that describes a chat's tools to its model.
 
-use agents::code_tool::duration;
 use base::erased::boxed;
 use common::config::CommandsConfig;
+use common::util::duration;
 use runs::run::Language;
 
 use super::{Chat, Error};
@@ -39,7 +39,7 @@ fn describe_commands(config: &CommandsConfig) -> String {
     } else {
         "Allowed hosts are reachable through HTTPS_PROXY."
     };
-    let timeout = duration(u64::try_from(config.timeout.as_millis()).unwrap_or(u64::MAX));
+    let timeout = duration::exact(u64::try_from(config.timeout.as_millis()).unwrap_or(u64::MAX));
     format!(
         "run_command: Runs a bash command on the same files, for at most {timeout}. Its processes end with it. {network}"
     )

@@ -105,12 +105,6 @@ pub fn voters(overview: &NodeStatusReply) -> impl Iterator<Item = &AdminMember> 
     overview.members.iter().filter(|member| member.voter)
 }
 
-/// Formats a duration in the largest unit of which it has at least two.
 fn rough_duration(secs: u64) -> String {
-    match secs {
-        0..120 => format!("{secs} s"),
-        120..7200 => format!("{} minutes", (secs + 30) / 60),
-        7200..172_800 => format!("{} hours", (secs + 1800) / 3600),
-        _ => format!("{} days", secs.saturating_add(43_200) / 86_400),
-    }
+    common::util::duration::rounded(secs.saturating_mul(1000))
 }

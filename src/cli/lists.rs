@@ -2,6 +2,7 @@
 
 use agents::Agent;
 use agents::code_tool::strip_escapes;
+use bytesize::ByteSize;
 use common::util::clock::now_ms;
 use common::util::duration;
 use jiff::Timestamp;
@@ -9,7 +10,6 @@ use runs::templates::Template;
 use tasks::TaskStatus;
 use wire::{CommitBody, LeftHeapBody, SessionBody, StepBody, TagBody, TaskBody};
 
-use super::progress::format_bytes;
 use super::repl::typed_code;
 use super::table::Table;
 
@@ -145,7 +145,7 @@ pub fn templates(rows: &[Template]) -> Table {
         .text("OWNER", rows.iter().map(|row| or_empty(&row.belongs_to)))
         .column(
             "MEMORY",
-            rows.iter().map(|row| format_bytes(row.memory_bytes)),
+            rows.iter().map(|row| ByteSize(row.memory_bytes).to_string()),
         )
         .column("SHARED", rows.iter().map(|row| mark(row.shared, "yes")))
         .column(

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use axum::body::Body;
+use bytesize::ByteSize;
 use futures::TryStreamExt as _;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
@@ -53,16 +54,16 @@ impl Progress {
         let Some(width) = terminal_width(io::stderr()) else {
             return;
         };
-        let mut line = format!("{} {}", self.label, format_bytes(self.done_bytes));
+        let mut line = format!("{} {}", self.label, ByteSize(self.done_bytes));
         if let Some(total) = self.total_bytes.filter(|total| *total > 0) {
             line += &format!(
                 " of {} ({}%)",
-                format_bytes(total),
+                ByteSize(total),
                 self.done_bytes * 100 / total
             );
         }
         let rate = self.done_bytes as f64 / self.started.elapsed().as_secs_f64();
-        line += &format!(", {}/s", format_bytes(rate as u64));
+        line += &format!(", {}/s", ByteSize(rate as u64));
         // A closed terminal must not fail the transfer.
         self.is_visible =
             write!(io::stderr(), "{CLEAR_LINE}{}", truncate(&line, width - 1)).is_ok();
@@ -100,14 +101,4 @@ pub async fn download(
         }
     }
     Ok(to.flush()?)
-}
-
-/// Formats a size, such as `1.5 MiB`.
-pub fn format_bytes(bytes: u64) -> String {
-    for (unit_bytes, unit) in [(1_u64 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")] {
-        if bytes >= unit_bytes {
-            return format!("{:.1} {unit}", bytes as f64 / unit_bytes as f64);
-        }
-    }
-    format!("{bytes} B")
 }

@@ -5,6 +5,7 @@ use std::io;
 
 use anyhow::{anyhow, bail};
 use axum::http::Method;
+use bytesize::ByteSize;
 use clap::{Args, Subcommand};
 use runs::templates::Template;
 use runs::workspace::{FileContents, FilePath};
@@ -194,7 +195,7 @@ fn path(name: &str) -> String {
 fn write_summary(template: &Template, out: &mut dyn io::Write) -> io::Result<()> {
     let mut parts = vec![
         template.name.clone(),
-        format!("{} MiB", template.memory_bytes.div_ceil(1 << 20)),
+        ByteSize(template.memory_bytes).to_string(),
     ];
     parts.extend(template.belongs_to.as_ref().map(|it| format!("owner {it}")));
     parts.extend(template.shared.then(|| "shared".to_owned()));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bytesize::ByteSize;
 use cluster::proto::{BlobRound, BlobStandingReply, BlobStandingRequest, DeclareBlobsLostRequest};
 use serde::Serialize;
 use storage::BlobId;
@@ -214,9 +215,9 @@ fn text(report: &Blobs) -> String {
         "LAST CHECK",
     ];
     let mut text = format!(
-        "{} blobs, {} MiB; {} in the bucket; {} on too few nodes\n\n{}",
+        "{} blobs, {}; {} in the bucket; {} on too few nodes\n\n{}",
         report.blobs,
-        report.bytes >> 20,
+        ByteSize(report.bytes),
         report.in_bucket,
         report.too_few,
         columns(&head, &rows)

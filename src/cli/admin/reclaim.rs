@@ -1,5 +1,6 @@
 //! `mcp-v8 admin reclaim`: frees disk space on all nodes immediately.
 
+use bytesize::ByteSize;
 use cluster::proto::{ReclaimReply, ReclaimRequest, ReclaimedNode};
 use serde::Serialize;
 
@@ -98,9 +99,9 @@ fn text(report: &ReclaimReport) -> String {
     });
     let rows: Vec<_> = rows.collect();
     format!(
-        "deleted {} unreferenced heaps and blobs; freed {} MiB\n\n{}",
+        "deleted {} unreferenced heaps and blobs; freed {}\n\n{}",
         report.forgotten,
-        report.bytes >> 20,
+        ByteSize(report.bytes),
         columns(&head, &rows)
     )
 }

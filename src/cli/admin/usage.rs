@@ -1,5 +1,6 @@
 //! `mcp-v8 admin usage`: what occupies the nodes' disks.
 
+use bytesize::ByteSize;
 use cluster::proto::{DiskUsageReply, DiskUsageRequest, NamedBytes, Target};
 use serde_json::{Value, json};
 
@@ -112,11 +113,11 @@ fn to_text(cluster: &DiskUsageReply, nodes: &[NodeUsage]) -> String {
         }
     }
     format!(
-        "{}{failures}\n\n{}\n\n{}\n\n`mcp-v8 admin reclaim` would delete {} MiB from each copy of the data, and \
+        "{}{failures}\n\n{}\n\n{}\n\n`mcp-v8 admin reclaim` would delete {} from each copy of the data, and \
          shorten the logs.",
         columns(&head, &rows),
         size_table("DATA (ONE COPY)", &cluster.data),
         size_table("LARGEST SESSIONS", &cluster.sessions),
-        mib(cluster.reclaimable_bytes)
+        ByteSize(cluster.reclaimable_bytes)
     )
 }

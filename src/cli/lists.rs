@@ -145,7 +145,8 @@ pub fn templates(rows: &[Template]) -> Table {
         .text("OWNER", rows.iter().map(|row| or_empty(&row.belongs_to)))
         .column(
             "MEMORY",
-            rows.iter().map(|row| ByteSize(row.memory_bytes).to_string()),
+            rows.iter()
+                .map(|row| ByteSize(row.memory_bytes).to_string()),
         )
         .column("SHARED", rows.iter().map(|row| mark(row.shared, "yes")))
         .column(

@@ -192,7 +192,10 @@ mod tests {
         config.limits.heap_mb.default = 77;
         config.execution_ttl_secs = 7200;
         let text = run_js_description(&config, Features::default());
-        assert!(text.contains("1 second 500 milliseconds and 77 MB"), "{text}");
+        assert!(
+            text.contains("1 second 500 milliseconds and 77 MB"),
+            "{text}"
+        );
         assert!(retention(&config).contains("for 2 hours"));
         assert!(
             instructions(&config, true, |_| true, DataLocation::Elsewhere)

@@ -4,12 +4,11 @@
 
 use std::fmt;
 
+use common::util::bm25;
+
 use super::headings::headings;
 use super::{INDEX, ManualPage};
 
-/// BM25's customary parameters: how quickly repeated words stop counting, and how much a section's length matters.
-const SATURATION: f64 = 1.2;
-const LENGTH_WEIGHT: f64 = 0.75;
 /// What a word adds to the score if it is in the section's heading, or in the page's title.
 const HEADING_BONUS: f64 = 2.0;
 const PAGE_TITLE_BONUS: f64 = 0.7;
@@ -118,8 +117,7 @@ impl WordCounts {
 /// The inverse document frequency of the term with this index.
 fn rarity(counts: &[WordCounts], term: usize) -> f64 {
     let containing = counts.iter().filter(|count| count.terms[term] > 0.0);
-    let containing = containing.count() as f64;
-    (1.0 + (counts.len() as f64 - containing + 0.5) / (containing + 0.5)).ln()
+    bm25::rarity(counts.len(), containing.count())
 }
 
 impl Section {
@@ -139,12 +137,10 @@ impl Section {
         // "Secrets" is a better heading for that word than "Rotating the cluster secret".
         let heading_share = in_heading.matched_terms() as f64 / in_heading.words.max(1.0);
         let heading_bonus = HEADING_BONUS * (0.5 + heading_share);
-        let length = 1.0 - LENGTH_WEIGHT + LENGTH_WEIGHT * count.words / average_words;
         let mut score = 0.0;
         let mut matched = 0.0;
         for (index, rarity) in rarities.iter().enumerate() {
-            let frequency = count.terms[index];
-            let weight = frequency * (SATURATION + 1.0) / (frequency + SATURATION * length)
+            let weight = bm25::saturation(count.terms[index], count.words / average_words)
                 + heading_bonus * in_heading.terms[index].min(1.0)
                 + PAGE_TITLE_BONUS * in_page_title.terms[index].min(1.0);
             score += rarity * weight;

@@ -1,6 +1,7 @@
 //! Small helpers that depend on nothing else in the node.
 
 pub mod backoff;
+pub mod bm25;
 pub mod clock;
 pub mod code_summary;
 pub mod duration;

@@ -3,14 +3,12 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
+use common::util::bm25;
 use serde_json::Value;
 
 use super::{IndexedTool, names};
 use crate::Tool;
 
-/// The usual parameters of BM25: how quickly repeats of a word stop counting, and how much length is penalized.
-const SATURATION: f64 = 1.2;
-const LENGTH_PENALTY: f64 = 0.75;
 /// A word in a tool's name counts as this many in its description.
 const NAME_WEIGHT: f64 = 4.0;
 /// Maximum number of words that are read from one text.
@@ -147,8 +145,7 @@ pub fn search<'a>(tools: &'a [Arc<IndexedTool>], query: &str) -> Vec<&'a Indexed
     if query_words.is_empty() {
         return tools.iter().map(Arc::as_ref).collect();
     }
-    let count = tools.len() as f64;
-    let mean_length = tools.iter().map(|it| it.terms().length).sum::<f64>() / count;
+    let mean_length = tools.iter().map(|it| it.terms().length).sum::<f64>() / tools.len() as f64;
     let mut scores = vec![0.0_f64; tools.len()];
     // Parts of words are weak evidence, so they count only if no whole word matches.
     let matches_fragments = !query_words.iter().any(|word| {
@@ -167,13 +164,10 @@ pub fn search<'a>(tools: &'a [Arc<IndexedTool>], query: &str) -> Vec<&'a Indexed
                 .map(|tool| tool.terms().fragment_weight(fragment(word)))
                 .collect();
         }
-        let containing = weights.iter().flatten().count() as f64;
-        let rarity = ((count - containing + 0.5) / (containing + 0.5)).ln_1p();
+        let rarity = bm25::rarity(tools.len(), weights.iter().flatten().count());
         for ((score, weight), tool) in scores.iter_mut().zip(weights).zip(tools) {
-            let length = 1.0 - LENGTH_PENALTY + LENGTH_PENALTY * tool.terms().length / mean_length;
-            *score += weight.map_or(0.0, |it| {
-                rarity * it * (SATURATION + 1.0) / (it + SATURATION * length)
-            });
+            let length = tool.terms().length / mean_length;
+            *score += weight.map_or(0.0, |weight| rarity * bm25::saturation(*weight, length));
         }
     }
     let name = query.trim().trim_start_matches("tools.");

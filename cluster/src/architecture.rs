@@ -3,7 +3,6 @@
 use std::fmt;
 
 use crate::proto::{EngineRecord, NodeRecord};
-use crate::state::Feature;
 
 /// The architecture of a node or an engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,15 +19,6 @@ impl Architecture {
         match cpu_baseline.starts_with("armv") {
             true => Self::Aarch64,
             false => Self::X86_64,
-        }
-    }
-
-    /// The feature level that all members need before a node of this architecture may join them. An older node would
-    /// assume that every node can run every session.
-    pub fn required_level(self) -> u32 {
-        match self {
-            Self::X86_64 => 0,
-            Self::Aarch64 => Feature::Architectures.level(),
         }
     }
 }

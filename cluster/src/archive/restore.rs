@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use base::clock::now_ms;
 use base::erased::{boxed, spawn_blocking};
 use base::ids::{ClusterId, NodeName};
+use base::names::Writer;
 use bytes::Bytes;
 
 use super::{LogChunk, RestoreError};
@@ -17,8 +18,8 @@ use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
 use crate::proto::{self, BlobRecord, PinImport, PutBlob, RemoveNode};
 use crate::state::{
-    CommandPolicy, RestoreHold, SnapshotFile, SnapshotWriter, StateHash, StateMachine,
-    StateOptions, StateReader, task_pause_command,
+    RestoreHold, SnapshotFile, SnapshotWriter, StateHash, StateMachine, StateOptions, StateReader,
+    command_level, task_pause_command,
 };
 use crate::types::{Entry, EntryPayload, LeaderId, LogId, Member, Membership, Vote};
 
@@ -250,7 +251,7 @@ impl Restore {
             .map(|kind| {
                 let command = proto::Command {
                     time_ms: now_ms(),
-                    level: CommandPolicy::of(&kind).level,
+                    level: command_level(&kind, Writer::default()),
                     kind: Some(kind),
                     ..proto::Command::default()
                 };

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::proto::command::Kind;
 use crate::proto::{CollectGarbage, ExpireIdempotencyKeys, ExpireTasks};
-use crate::state::{Feature, KEY_TTL_MS, StateReader, StoreError, Table};
+use crate::state::{KEY_TTL_MS, StateReader, StoreError, Table};
 
 /// How long an unreferenced blob is retained, because a command that references it may be in flight.
 const BLOB_GRACE: Duration = Duration::from_secs(3600);
@@ -108,9 +108,7 @@ impl Retention {
         if surplus == 0 {
             return Ok(Vec::new());
         }
-        if state.all_members_support(Feature::OwnerShares)
-            && let Some(deletions) = state.surplus_tasks(surplus).await?
-        {
+        if let Some(deletions) = state.surplus_tasks(surplus).await? {
             return Ok(deletions.into_iter().map(Kind::DeleteTask).collect());
         }
         let oldest = Kind::ExpireTasks(ExpireTasks {

@@ -7,7 +7,7 @@ use base::names::Name;
 use super::{Downtime, Liveness};
 use crate::proto::command::Kind;
 use crate::proto::{DeleteSession, SessionRecord};
-use crate::state::{Feature, SessionScan, StateReader, StoreError};
+use crate::state::{SessionScan, StateReader, StoreError};
 
 /// Nobody can use a session during an outage or in a backup, so a node that has just started waits for the session's
 /// idle timeout, but no longer than this.
@@ -103,7 +103,7 @@ async fn deletion(
         closes_name: state.closes_name_of(&session),
         session_id: session.id,
         if_heap: Some(session.heap_id),
-        keeps_left: state.all_members_support(Feature::PreviousHeaps),
+        keeps_left: true,
     })))
 }
 

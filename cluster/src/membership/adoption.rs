@@ -4,7 +4,6 @@ use base::ids::{ClusterId, MalformedId, NodeName};
 
 use super::marker::{Marker, MembershipState};
 use crate::proto::AdoptRequest;
-use crate::state::LEVEL;
 
 /// A parsed `Adopt` request.
 #[derive(Clone, Debug)]
@@ -45,10 +44,8 @@ impl TryFrom<AdoptRequest> for Adoption {
             .supersedes
             .iter()
             .map(|id| ClusterId::try_from(&id[..]));
-        // An older founder sends no founding level, but is itself a member that may not have reported its level.
-        let is_older_founder = !request.start && request.level < LEVEL;
         Ok(Self {
-            founding_level: (request.founding_level).or(is_older_founder.then_some(request.level)),
+            founding_level: request.founding_level,
             name: request.name,
             cluster_id: ClusterId::try_from(&request.cluster_id[..])?,
             supersedes: supersedes.collect::<Result<_, _>>()?,
@@ -124,7 +121,6 @@ impl Adoption {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::LEVEL_MIN;
 
     fn adoption(cluster_id: ClusterId, supersedes: &[ClusterId], from: &str) -> Adoption {
         Adoption {
@@ -175,26 +171,20 @@ mod tests {
     }
 
     #[test]
-    fn an_older_founder_sets_the_founding_level() {
-        let stored = |level, founding_level, start| {
+    fn the_founding_level_is_stored() {
+        for start in [false, true] {
             let request = AdoptRequest {
                 cluster_id: ClusterId::random().to_vec(),
                 name: "n2".to_owned(),
                 from: "n1".to_owned(),
-                level,
-                founding_level,
+                founding_level: Some(13),
                 start,
                 ..AdoptRequest::default()
             };
             let mut marker = Marker::new("n2".parse().unwrap());
             take(&mut marker, &request.try_into().unwrap()).unwrap();
-            marker.founding_level()
-        };
-        assert_eq!(stored(LEVEL, None, false), None);
-        assert_eq!(stored(LEVEL, Some(LEVEL_MIN), false), Some(LEVEL_MIN));
-        assert_eq!(stored(LEVEL, Some(LEVEL_MIN), true), Some(LEVEL_MIN));
-        assert_eq!(stored(LEVEL_MIN, None, false), Some(LEVEL_MIN));
-        assert_eq!(stored(LEVEL_MIN, None, true), None);
+            assert_eq!(marker.founding_level(), Some(13));
+        }
     }
 
     #[test]

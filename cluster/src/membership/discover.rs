@@ -40,8 +40,8 @@ pub(crate) struct PeerInfo {
     pub asker: Option<(u64, Option<DirectoryId>)>,
     /// Whether the member with the caller's name has no vote.
     pub asker_is_learner: bool,
-    /// Whether the peer has applied the caller's removal; `None` up to release 0.3.0.
-    pub asker_is_removed: Option<bool>,
+    /// Whether the peer has applied the caller's removal.
+    pub asker_is_removed: bool,
     /// The highest command level that the node knows, or 0 if its release is too old to report one.
     pub level: u32,
 }
@@ -54,7 +54,7 @@ impl PeerInfo {
             node: reply.node,
             compute: reply.compute,
             asker_is_learner: reply.your_node_is_learner,
-            asker_is_removed: reply.you_are_removed,
+            asker_is_removed: reply.you_are_removed == Some(true),
             name: reply.name,
             directory_id: directory(&reply.directory_id),
             cluster_id: directory(&reply.cluster_id),

@@ -27,7 +27,7 @@ pub struct Marker {
     pub standing: MembershipState,
     /// Whether the node, as a learner, requests promotion to voter once it has caught up.
     pub wants_vote: bool,
-    /// Whether the node joined as a compute node. Omitted if false, because older versions reject unknown fields.
+    /// Whether the node joined as a compute node. Omitted if false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compute: bool,
     /// Whether the node was removed from its cluster, or found one while it was empty, and has not joined it yet.
@@ -64,7 +64,7 @@ pub enum MembershipState {
         cluster_id: ClusterId,
         /// The node's id in the cluster.
         node: u64,
-        /// Whether the Raft log was created, so that a missing log means data loss. Older versions ignore this field.
+        /// Whether the Raft log was created, so that a missing log means data loss.
         #[serde(default)]
         log_begun: bool,
         /// See [`Marker::founding_level`].
@@ -213,7 +213,7 @@ impl Marker {
     }
 
     /// The lowest feature level among the founding members, while they differ and some may not have reported theirs
-    /// (`founding_level.rs`). Older versions ignore this field.
+    /// (`founding_level.rs`).
     pub fn founding_level(&self) -> Option<u32> {
         match &self.standing {
             MembershipState::Empty | MembershipState::Restoring => None,

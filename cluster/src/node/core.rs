@@ -25,7 +25,7 @@ use super::read::ReadGate;
 use super::status::{MemberStatus, Role, Status};
 use super::version_check::VersionCheck;
 use super::writes::policy::WritePolicy;
-use super::writes::propose::{Committed, Proposer, level_for};
+use super::writes::propose::{Committed, Proposer};
 use crate::leader::{Liveness, Load};
 use crate::log::LogStore;
 use crate::membership::SharedDirectory;
@@ -33,7 +33,7 @@ use crate::membership::founding_level::reported_level;
 use crate::peers::Peers;
 use crate::proto::command::Kind;
 use crate::raft::{LeaderContact, RaftSlot, Vacancy};
-use crate::state::{LEVEL_MIN, StateReader};
+use crate::state::{Feature, LEVEL_MIN, StateReader, command_level, preferred_feature};
 use crate::types::{Raft, RaftMetrics};
 
 /// A leader counts as lost after this long without contact, or without an acknowledgement from a majority.
@@ -194,14 +194,13 @@ impl Core {
 
     /// The level with which a command is proposed. A member that does not support it would stop when applying it.
     fn supported_level(&self, kind: &Kind, writer: Writer<'_>) -> Result<u32, ProposeError> {
-        let required = level_for(kind, writer);
+        let required = command_level(kind, writer);
         if let Some(node) = self.member_below_level(required) {
             return Err(ProposeError::OlderMember { node });
         }
-        let preferred = crate::state::preferred_features(kind, writer.principal, writer.owner);
-        let levels = preferred.iter().map(|feature| feature.level());
-        let supported = levels.filter(|level| self.member_below_level(*level).is_none());
-        Ok(supported.fold(required, u32::max))
+        let preferred = preferred_feature(kind).map(Feature::level);
+        let supported = preferred.filter(|level| self.member_below_level(*level).is_none());
+        Ok(supported.map_or(required, |level| level.max(required)))
     }
 
     /// Also counts this node, whose record may not have the level that it reports yet.
@@ -232,7 +231,7 @@ impl Core {
             Box::pin(self.wait_to_propose(deadline)).await?;
         }
         let never = pin!(pending());
-        let level = level_for(&kind, Writer::default());
+        let level = command_level(&kind, Writer::default());
         self.proposer
             .propose(
                 kind,

@@ -402,7 +402,8 @@ async fn promotion_loop(core: Arc<Core>) {
             }
             return;
         }
-        if may_request_promotion(&core, member.node, target).await
+        // The leader checks the target again, with the current membership.
+        if target.is_none_or(|target| core.has_voter_vacancy(member.node, target))
             && let Some(leader) = member.leader.known()
             && let Ok(channel) = core.peers.channel(leader.node, Purpose::Forward)
         {
@@ -418,18 +419,4 @@ async fn promotion_loop(core: Arc<Core>) {
         // The promotion arrives as a log entry, which changes the metrics.
         let _ = tokio::time::timeout(RETRY, leadership.changed()).await;
     }
-}
-
-/// Checks the voter target on the learner too, because a leader of release 0.3.0 ignores it.
-async fn may_request_promotion(core: &Core, node: u64, target: Option<usize>) -> bool {
-    let Some(target) = target else {
-        return true;
-    };
-    // A node that is still catching up sees an outdated membership.
-    core.has_voter_vacancy(node, target)
-        && core
-            .linearizable(Instant::now() + PROPOSAL_TIMEOUT)
-            .await
-            .is_ok()
-        && core.has_voter_vacancy(node, target)
 }

@@ -13,7 +13,7 @@ use crate::leader::{Scheduler, schedules};
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
 use crate::proto::{FireTask, Reason, TaskState};
-use crate::state::{Feature, PAGE_ROWS_MAX, StoreError};
+use crate::state::{PAGE_ROWS_MAX, StoreError};
 
 /// Timeout for one proposal, after which the loop reevaluates the assignments.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -140,11 +140,8 @@ async fn fire(core: &Core, mut occurrence: FireTask) {
     if !owner.is_empty() && !core.proposer.knows_quotas() {
         return;
     }
-    let has_limits = core.state.all_members_support(Feature::OwnerShares);
-    if has_limits {
-        occurrence.live_max = core.options.tasks_live_max;
-        occurrence.waiting_max = core.options.tasks_waiting_max;
-    }
+    occurrence.live_max = core.options.tasks_live_max;
+    occurrence.waiting_max = core.options.tasks_waiting_max;
     let (code, cause) = match propose_for(core, Kind::FireTask(occurrence.clone()), &owner).await {
         Some(Reason::Quota) => ("quota_exceeded", "its owner is over quota"),
         Some(Reason::Full) => ("too_many_tasks", "the cluster has too many tasks"),
@@ -156,9 +153,7 @@ async fn fire(core: &Core, mut occurrence: FireTask) {
         "skipped an occurrence: {cause}"
     );
     occurrence.task_id.clear();
-    if has_limits {
-        code.clone_into(&mut occurrence.skip_code);
-    }
+    code.clone_into(&mut occurrence.skip_code);
     propose_for(core, Kind::FireTask(occurrence), "").await;
 }
 

@@ -1,6 +1,6 @@
 //! Keeps this node from harming members whose release is too old to work with it.
 //!
-//! Every command has at least [`LEVEL_MIN`], and an older member stops when it applies one. Until the cluster has applied
+//! Commands have the level [`LEVEL_MIN`], and an older member stops when it applies one. Until the cluster has applied
 //! that level, a node therefore asks the others for theirs before it campaigns or proposes, and exits if one is too old.
 //! The node records cannot decide this, because they also show old levels after all nodes were stopped and upgraded.
 //!

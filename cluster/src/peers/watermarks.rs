@@ -200,7 +200,7 @@ mod tests {
         assert_eq!(
             whole.check_own_log(2, 0),
             None,
-            "an older version sends no watermark"
+            "the peer has no watermark for this node"
         );
         assert_eq!(whole.check_own_log(2, 100), None);
         let older = OldCopyProof {

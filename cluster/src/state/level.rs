@@ -1,5 +1,13 @@
 //! Feature levels, which keep nodes of different versions from applying a command differently.
+//!
+//! Only the features that the previous release lacks are gated. After a release, raise [`LEVEL_MIN`] to its level, and
+//! delete its features with their gates and fallbacks. A comparison in `apply` stays, against a constant, because old
+//! entries must replay to the same state.
 
+use base::chat_names::is_person;
+use base::names::Writer;
+
+use super::CommandPolicy;
 use crate::proto::command::Kind;
 use crate::proto::{self};
 
@@ -12,6 +20,11 @@ pub const LEVEL: u32 = 14;
 pub const LEVEL_MIN: u32 = 13;
 /// The release that has [`LEVEL_MIN`].
 pub(crate) const PREVIOUS_RELEASE: &str = "0.7.0";
+
+/// From this level on, commands record contributors, resets and the transfers of tasks, and collect chains of heaps.
+pub(super) const LEVEL_10: u32 = 10;
+/// From this level on, commands charge signals and garbage to their owner, and a full table has a reserve.
+pub(super) const LEVEL_11: u32 = 11;
 
 /// A change to what nodes exchange or apply, which needs the support of all members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,92 +155,68 @@ impl Feature {
     /// The first level that has the feature. A released feature never changes its level.
     pub const fn level(self) -> u32 {
         match self {
-            Self::EngineMoves => 2,
-            Self::HeapRelease => 3,
-            Self::AttemptHistory | Self::PreviousHeaps => 4,
-            Self::Egress => 5,
-            Self::Owners => 6,
-            Self::Packs | Self::Programs | Self::LapsedClaims => 7,
-            Self::Approvals | Self::Tools | Self::Commands | Self::Agents => 8,
-            Self::Architectures | Self::Templates => 9,
-            Self::ProjectGuards
-            | Self::AgentResources
-            | Self::Handovers
-            | Self::CommandOptions
-            | Self::ServerLogins
-            | Self::SessionIdentity
-            | Self::ComputeNodes
-            | Self::ImportPins
-            | Self::AgentRunOptions
-            | Self::AgentInputs
-            | Self::ProjectEnvironments
-            | Self::Contributors
-            | Self::TransferredTasks
-            | Self::AgentNotifications
-            | Self::HistoryPacks
-            | Self::ScheduleControl
-            | Self::ClientTools => 10,
-            Self::ScheduleRewinds
-            | Self::TaskPause
-            | Self::RunMarkers
-            | Self::CommitBlobs
-            | Self::SignalCharges
-            | Self::OwnerShares
-            | Self::Purges
-            | Self::Erasures
-            | Self::Python
-            | Self::EngineSuspension => 11,
-            Self::McpForms
-            | Self::SessionHolds
-            | Self::CompleteTrims
-            | Self::VersionedBuckets
-            | Self::MigrationObstacles
-            | Self::CompressedPacks => 12,
-            Self::KeptProcesses
-            | Self::ConnectionWrites
-            | Self::ConsoleStreams
-            | Self::FileMoves
-            | Self::MovePolicies => 13,
             Self::RestoredTasks
             | Self::HeapAllowlists
             | Self::WaitingTaskGuards
             | Self::PartialOutput
             | Self::ChatOwners
             | Self::ConnectionWakes => 14,
+            _ => LEVEL_MIN,
         }
     }
 }
 
-/// Returns the features with which a command records more than it does at its required level, newest first. The
-/// command carries the level of the first one that all members support.
-pub(crate) fn preferred_features(kind: &Kind, principal: &str, owner: &str) -> &'static [Feature] {
+/// The level that a command carries, unless it has a [`preferred_feature`].
+pub fn command_level(kind: &Kind, writer: Writer<'_>) -> u32 {
+    let for_person = is_person(writer.owner).then_some(Feature::ChatOwners);
+    let features = CommandPolicy::of(kind)
+        .feature
+        .into_iter()
+        .chain(for_person);
+    let required = features.map(Feature::level).max();
+    required.unwrap_or_else(|| plain_level(kind, writer))
+}
+
+/// The level of a command without a new feature. `apply` takes some levels as options, which two groups must leave off.
+fn plain_level(kind: &Kind, writer: Writer<'_>) -> u32 {
     match kind {
-        Kind::HandOver(proto::HandOver {
-            what: Some(proto::hand_over::What::TaskId(_)),
-            ..
-        }) => &[Feature::TransferredTasks],
-        // A transfer, an erasure and an agent's deletion close a name only in a state of this level.
-        Kind::HandOver(proto::HandOver {
-            what: Some(proto::hand_over::What::SessionId(_)),
-            ..
-        }) => &[Feature::HeapAllowlists],
-        Kind::CreateSession(create)
-            if !create.allow_net.is_empty() || !create.allow_tools.is_empty() =>
+        // These release the blobs of any owner. From level 11, the blobs would become the garbage of the command's
+        // owner, and escape their own owner's limit on garbage.
+        Kind::CollectGarbage(_)
+        | Kind::ExpireTasks(_)
+        | Kind::ExpireIdempotencyKeys(_)
+        | Kind::TaskStep(_)
+        | Kind::FinishTask(_)
+        | Kind::CancelTask(_)
+            if writer.owner.is_empty() =>
         {
-            &[Feature::HeapAllowlists]
+            LEVEL_11 - 1
         }
-        Kind::MoveSession(_) => &[Feature::SessionIdentity],
-        Kind::PutBlob(_) if !owner.is_empty() => &[Feature::Purges],
-        _ if principal.is_empty() => &[],
-        Kind::TellTask(_) => &[Feature::SignalCharges, Feature::Contributors],
-        Kind::CommitHeap(_) => &[Feature::Contributors],
-        Kind::CreateAgent(_) | Kind::MessageAgent(_) => {
-            &[Feature::OwnerShares, Feature::Contributors]
+        // From level 10, each run of an anonymous session would read 16 ancestors in search of contributors.
+        Kind::CommitHeap(commit)
+            if writer.principal.is_empty()
+                && commit.contributors.is_none()
+                && commit.step.is_none()
+                && commit.finish_task.is_none()
+                && commit.blobs.is_empty() =>
+        {
+            LEVEL_10 - 1
         }
-        Kind::CreateTask(_)
-        | Kind::TriggerSchedule(_)
-        | Kind::AdvanceAgent(_)
-        | Kind::ReserveWorkspace(_) => &[Feature::OwnerShares],
-        _ => &[],
+        _ => LEVEL_MIN,
     }
+}
+
+/// The feature with which a command records more. The command carries its level if all members support it.
+pub(crate) fn preferred_feature(kind: &Kind) -> Option<Feature> {
+    // A transfer, an erasure and an agent's deletion close a name only in a state of this level.
+    let may_close_name = match kind {
+        Kind::HandOver(transfer) => {
+            matches!(transfer.what, Some(proto::hand_over::What::SessionId(_)))
+        }
+        Kind::CreateSession(create) => {
+            !create.allow_net.is_empty() || !create.allow_tools.is_empty()
+        }
+        _ => false,
+    };
+    may_close_name.then_some(Feature::HeapAllowlists)
 }

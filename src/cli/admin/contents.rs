@@ -18,8 +18,8 @@ struct Contents {
     images: u64,
     tags: u64,
     tasks: Tasks,
-    agents: Option<u64>,
-    templates: Option<u64>,
+    agents: u64,
+    templates: u64,
     engines: u64,
     blobs: u64,
     loose_blobs: u64,
@@ -32,7 +32,7 @@ struct Tasks {
     scheduled: u64,
     queued: u64,
     running: u64,
-    waiting: Option<u64>,
+    waiting: u64,
     ended: u64,
 }
 
@@ -84,11 +84,11 @@ impl Contents {
                 scheduled: all.tasks_scheduled,
                 queued: all.tasks_queued,
                 running: all.tasks_running,
-                waiting: all.tasks_waiting,
+                waiting: all.tasks_waiting(),
                 ended: all.tasks_ended,
             },
-            agents: all.agents,
-            templates: all.templates,
+            agents: all.agents(),
+            templates: all.templates(),
             engines: all.engines,
             blobs: all.blobs,
             loose_blobs: all.loose_blobs,
@@ -99,10 +99,6 @@ impl Contents {
 
     fn text(&self) -> String {
         let tasks = &self.tasks;
-        // An older node does not report every count.
-        let optional = |count: Option<u64>| {
-            count.map_or_else(|| "unknown".to_owned(), |count| count.to_string())
-        };
         let rows = [
             ("sessions", self.sessions.to_string()),
             (
@@ -115,15 +111,11 @@ impl Contents {
                 "tasks",
                 format!(
                     "{} scheduled, {} queued, {} running, {} waiting, {} ended",
-                    tasks.scheduled,
-                    tasks.queued,
-                    tasks.running,
-                    optional(tasks.waiting),
-                    tasks.ended
+                    tasks.scheduled, tasks.queued, tasks.running, tasks.waiting, tasks.ended
                 ),
             ),
-            ("agents", optional(self.agents)),
-            ("templates", optional(self.templates)),
+            ("agents", self.agents.to_string()),
+            ("templates", self.templates.to_string()),
             ("engines", self.engines.to_string()),
             (
                 "blobs",

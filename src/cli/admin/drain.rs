@@ -13,7 +13,7 @@ use super::error::AdminError;
 use super::members::{move_lead, report_change};
 use crate::cli::Exit;
 
-/// Time for a drained leader to transfer the leadership by itself. Release 0.1.0 never does.
+/// Time for a drained leader to transfer the leadership by itself.
 const HAND_OVER_GRACE: Duration = Duration::from_secs(1);
 
 pub(super) async fn set_draining(

@@ -26,7 +26,7 @@ use crate::proto::{
 };
 use crate::schedule::Schedule;
 use crate::state::{
-    CONNECTIONS_CALL, Feature, NextTask, NodeIncarnation, SlotsByOwner, StateReader, StoreError,
+    CONNECTIONS_CALL, NextTask, NodeIncarnation, SlotsByOwner, StateReader, StoreError,
 };
 
 /// Maximum number of tasks of each kind (such as with or without a session) assigned before the state is read again.
@@ -41,10 +41,6 @@ pub(crate) struct Assignments {
     pub commands: Vec<Kind>,
     /// When the next task becomes due, in milliseconds since the Unix epoch.
     pub next_ms: Option<u64>,
-    /// Whether all nodes support releasing the heap of a task's earlier attempt.
-    forgets_heaps: bool,
-    /// Whether all nodes support recording a task's failed attempts.
-    tells_attempts: bool,
     /// Whether the owner whose task is being assigned has waited long enough for an extra slot.
     may_use_extra_slot: bool,
 }
@@ -132,15 +128,6 @@ impl CandidateNode {
 }
 
 impl Assignments {
-    fn new(state: &StateReader) -> Self {
-        Self {
-            // A member running an older version would halt on a command that uses these features.
-            forgets_heaps: state.all_members_support(Feature::HeapRelease),
-            tells_attempts: state.all_members_support(Feature::AttemptHistory),
-            ..Self::default()
-        }
-    }
-
     fn has_slot(&self, node: &CandidateNode, owner: &str) -> bool {
         node.has_free_slot() || (self.may_use_extra_slot && node.has_extra_slot(owner))
     }
@@ -204,7 +191,7 @@ impl Assignments {
             id: task.id.clone(),
             fence: task.fence,
             lost: true,
-            failure: self.tells_attempts.then(|| TaskFailure {
+            failure: Some(TaskFailure {
                 code: "execution_lost".to_owned(),
                 message: match task.called_out {
                     true => "its node was lost after it had called outside: it is not tried again",
@@ -304,8 +291,8 @@ impl Assignments {
             id: task.id.clone(),
             node,
             incarnation,
-            forgets_heap: !task.heap_id.is_empty() && self.forgets_heaps,
-            tells_loss: task.state() == TaskState::Running && self.tells_attempts,
+            forgets_heap: !task.heap_id.is_empty(),
+            tells_loss: task.state() == TaskState::Running,
         }));
     }
 }

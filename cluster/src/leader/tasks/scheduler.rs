@@ -63,7 +63,7 @@ impl Scheduler {
         quota_of: &(dyn Fn(&str) -> Option<Quota> + Sync),
         now_ms: u64,
     ) -> Result<Assignments, StoreError> {
-        let mut due = Assignments::new(state);
+        let mut due = Assignments::default();
         self.hold = state.restore_hold().await?;
         self.fire_schedules(state, now_ms, &mut due).await?;
         let running = state.running_tasks();

@@ -9,7 +9,7 @@ use crate::leader::{Liveness, Load};
 use crate::proto::command::Kind;
 use crate::proto::reply::Outcome;
 use crate::proto::{self, AssignTask, CreateTask, NodeDown, NodeUp, RegisterNode};
-use crate::state::{CommandPolicy, LEVEL, StateMachine, StateOptions, StateReader};
+use crate::state::{LEVEL, StateMachine, StateOptions, StateReader};
 use crate::types::{Entry, EntryPayload, LeaderId, LogId};
 
 const NOW_MS: u64 = 1_800_000_000_000;
@@ -67,7 +67,7 @@ impl Fixture {
     async fn apply(&self, kind: Kind) {
         let command = proto::Command {
             time_ms: NOW_MS,
-            level: CommandPolicy::of(&kind).level,
+            level: LEVEL,
             kind: Some(kind),
             ..proto::Command::default()
         };

@@ -24,8 +24,8 @@ pub(crate) struct ClockMonitor(Mutex<MonitorState>);
 
 #[derive(Default)]
 struct MonitorState {
-    /// When each peer last replied. Releases before 0.5.0 send no reading.
-    peers: HashMap<u64, (Instant, Option<PeerClock>)>,
+    /// When each peer last replied.
+    peers: HashMap<u64, (Instant, PeerClock)>,
     /// The node has chosen a time, or has given up waiting for its peers.
     is_set: bool,
     /// The chosen time goes back to clocks that agreed.
@@ -68,7 +68,7 @@ impl ClockMonitor {
     }
 
     /// Records the reply to a probe that was sent at the uptime `sent_ms`.
-    pub fn record(&self, peer: u64, reading: Option<ClockReading>, sent_ms: i64) {
+    pub fn record(&self, peer: u64, reading: ClockReading, sent_ms: i64) {
         let received_ms = clock::uptime_ms();
         // The peer read its clock at some point of the round trip. Assuming the point that agrees best keeps a slow
         // reply from looking like a wrong clock.
@@ -78,11 +78,11 @@ impl ClockMonitor {
                 time_ms.saturating_sub(sent_ms),
             )
         };
-        let peer_clock = reading.map(|reading| PeerClock {
+        let peer_clock = PeerClock {
             system_epoch_ms: epoch_of(reading.system_ms),
             cluster_epoch_ms: epoch_of(reading.cluster_ms),
             is_confirmed: reading.confirmed,
-        });
+        };
         self.state()
             .peers
             .insert(peer, (Instant::now(), peer_clock));
@@ -114,12 +114,11 @@ impl MonitorState {
             .peer_clocks()
             .map(|peer| peer.system_epoch_ms)
             .collect();
-        let has_older_voter = epochs.len() < self.peers.len();
-        if voters.contains(&node) || (has_older_voter && epochs.is_empty()) {
+        if voters.contains(&node) {
             epochs.push(clock::system_epoch_ms());
         }
         epochs.sort_unstable();
-        self.expiry_epoch_ms = agreed_epoch(&epochs, voters.len() == 1 || has_older_voter);
+        self.expiry_epoch_ms = agreed_epoch(&epochs, voters.len() == 1);
         if let Some(epoch_ms) = self.expiry_epoch_ms {
             self.is_confirmed = true;
             self.adopt(epoch_ms);
@@ -133,9 +132,7 @@ impl MonitorState {
     }
 
     fn peer_clocks(&self) -> impl Iterator<Item = PeerClock> {
-        self.peers
-            .values()
-            .filter_map(|(_, peer_clock)| *peer_clock)
+        self.peers.values().map(|(_, peer_clock)| *peer_clock)
     }
 
     /// Continues the last time that the voters agreed on. If no running node remembers one, the leader's applies.
@@ -152,7 +149,7 @@ impl MonitorState {
             return Some(clock::epoch_ms());
         }
         let (_, leader_clock) = self.peers.get(&leader?)?;
-        Some(leader_clock.as_ref()?.cluster_epoch_ms)
+        Some(leader_clock.cluster_epoch_ms)
     }
 
     fn adopt(&mut self, epoch_ms: i64) {

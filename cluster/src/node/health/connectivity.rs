@@ -100,14 +100,14 @@ impl Connectivity {
         link.unanswered_since.get_or_insert(now);
     }
 
-    /// Records the reply to a probe. Releases before 0.3.0 reply without a report.
-    pub fn probe_answered(&self, peer: u64, report: Option<ConnectivityReport>, now: Instant) {
+    /// Records the reply to a probe.
+    pub fn probe_answered(&self, peer: u64, report: ConnectivityReport, now: Instant) {
         let mut links = self.links();
         let link = links.entry(peer).or_default();
         link.unanswered_since = None;
         link.answered_at = Some(now);
         link.error = None;
-        link.report = report.map(|report| (now, report));
+        link.report = Some((now, report));
     }
 
     /// Records how long the reply to a probe took.
@@ -326,10 +326,10 @@ mod tests {
     }
 
     /// The verdict of node 1 among `voters` nodes, after these replies to its probes.
-    fn verdict(voters: u64, replies: &[(u64, Option<&[u64]>)]) -> Option<Vec<u64>> {
+    fn verdict(voters: u64, replies: &[(u64, &[u64])]) -> Option<Vec<u64>> {
         let (connectivity, now) = (Connectivity::new(RaftTimings::default()), Instant::now());
         for (peer, unreachable) in replies {
-            connectivity.probe_answered(*peer, unreachable.map(|it| report(*peer, it)), now);
+            connectivity.probe_answered(*peer, report(*peer, unreachable), now);
         }
         let blocked = connectivity.blocked_majority(1, &[(1..=voters).collect()], now);
         blocked.map(Vec::from_iter)
@@ -337,15 +337,14 @@ mod tests {
 
     #[test]
     fn a_node_is_blocked_only_if_the_others_can_elect_without_it() {
-        let (fails, works) = (Some(&[1][..]), Some(&[][..]));
+        let (fails, works) = (&[1][..], &[][..]);
         assert_eq!(verdict(3, &[(2, fails), (3, fails)]), Some(vec![2, 3]));
         assert_eq!(verdict(3, &[(2, fails), (3, works)]), None);
-        assert_eq!(verdict(3, &[(2, fails), (3, None)]), None, "an old node");
         assert_eq!(verdict(3, &[(2, fails)]), None, "a dead node");
-        assert_eq!(verdict(3, &[(2, Some(&[1, 3])), (3, fails)]), None);
+        assert_eq!(verdict(3, &[(2, &[1, 3][..]), (3, fails)]), None);
         assert_eq!(verdict(2, &[(2, fails)]), None);
         assert_eq!(verdict(1, &[(2, fails), (3, fails)]), None, "learners");
-        let both = Some(&[1, 2][..]);
+        let both = &[1, 2][..];
         let five = [(2, works), (3, both), (4, both), (5, both)];
         assert_eq!(verdict(5, &five), Some(vec![3, 4, 5]));
     }
@@ -361,7 +360,7 @@ mod tests {
         let later = now + connectivity.threshold;
         assert_eq!(connectivity.blocked_majority(1, &voters, later), None);
         for peer in [2, 3] {
-            connectivity.probe_answered(peer, Some(report(peer, &[1])), later);
+            connectivity.probe_answered(peer, report(peer, &[1]), later);
         }
         let is_blocked_after = |thresholds: u32| {
             let now = later + connectivity.threshold * thresholds;
@@ -403,7 +402,7 @@ mod tests {
     fn a_peer_is_unreachable_from_the_threshold_until_it_replies_or_restarts() {
         let (connectivity, now) = (Connectivity::new(RaftTimings::default()), Instant::now());
         for peer in [2, 3, 4] {
-            connectivity.probe_answered(peer, Some(report(peer, &[])), now);
+            connectivity.probe_answered(peer, report(peer, &[]), now);
             connectivity.probe_sent(peer, now);
             connectivity.probe_sent(peer, now + connectivity.period);
         }
@@ -416,7 +415,7 @@ mod tests {
         assert_eq!(connectivity.unreachable(later).len(), 3);
         assert!(connectivity.connected_peers(later).is_empty());
 
-        connectivity.probe_answered(2, None, later);
+        connectivity.probe_answered(2, report(2, &[]), later);
         let restarted = ConnectivityReport {
             incarnation: 2,
             ..report(3, &[])

@@ -31,11 +31,8 @@ struct ProbeOrigin {
 }
 
 impl ProbeOrigins {
-    /// Records the origin of a probe. Release 0.3.0 sends no address.
+    /// Records the origin of a probe.
     pub fn record(&self, report: &ConnectivityReport, source: Option<SocketAddr>) {
-        if report.address.is_empty() {
-            return;
-        }
         let is_host_name = report.address.parse::<SocketAddr>().is_err();
         let origin = ProbeOrigin {
             advertised: report.address.clone(),

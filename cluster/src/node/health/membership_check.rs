@@ -43,7 +43,7 @@ pub(in crate::node) async fn membership_check_loop(core: Arc<Core>) {
             if let Some(failure) = proven_removal(&core, &peer) {
                 return core.stop_as_removed(failure).await;
             }
-            if is_in_doubt && let Some(failure) = verdict(&core, member.node, &peer) {
+            if is_in_doubt && let Some(failure) = foreign_cluster(&core, &peer) {
                 return core.fail(failure);
             }
             confirmed = true;
@@ -77,7 +77,7 @@ fn addresses(core: &Core) -> BTreeSet<String> {
 /// Returns the failure, if the peer has applied this node's removal.
 fn proven_removal(core: &Core, peer: &PeerInfo) -> Option<Failure> {
     let marker = core.home.marker();
-    if peer.cluster_id != marker.cluster_id() || peer.asker_is_removed != Some(true) {
+    if peer.cluster_id != marker.cluster_id() || !peer.asker_is_removed {
         return None;
     }
     let name = marker.name;
@@ -87,29 +87,13 @@ fn proven_removal(core: &Core, peer: &PeerInfo) -> Option<Failure> {
     })
 }
 
-/// Returns the failure, if a peer's reply proves that this node must stop.
-fn verdict(core: &Core, node: u64, peer: &PeerInfo) -> Option<Failure> {
-    let marker = core.home.marker();
-    let own = marker.cluster_id()?;
+/// Returns the failure, if the peer belongs to another cluster.
+fn foreign_cluster(core: &Core, peer: &PeerInfo) -> Option<Failure> {
+    let own = core.home.marker().cluster_id()?;
     let found = peer.cluster_id?;
-    if found != own {
-        return Some(Failure::Foreign {
-            own,
-            peer: peer.name.clone(),
-            found,
-        });
-    }
-    if peer.asker_is_removed.is_some() {
-        return None;
-    }
-    // Older versions do not report a removal, so it must be inferred.
-    match peer.asker {
-        // The peer has no record of this node. A follower's state may lag, so trust only the leader.
-        None => peer.leads.then_some(Failure::Removed { name: marker.name }),
-        Some((known, _)) if known != node => Some(Failure::Known {
-            name: marker.name,
-            node: known,
-        }),
-        Some(_) => None,
-    }
+    (found != own).then(|| Failure::Foreign {
+        own,
+        peer: peer.name.clone(),
+        found,
+    })
 }

@@ -10,7 +10,6 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::MissedTickBehavior;
-use tonic::Code;
 
 use super::verdicts::Monitor;
 use crate::majority::is_majority;
@@ -206,8 +205,7 @@ async fn probe(core: &Core, peer: u64, is_voter: bool) -> u64 {
     let sent_at = Instant::now();
     let call = client.probe(own_report);
     let report = match tokio::time::timeout(connectivity.threshold * 2, call).await {
-        Ok(Ok(reply)) => Some(reply.into_inner()),
-        Ok(Err(status)) if status.code() == Code::Unimplemented => None,
+        Ok(Ok(reply)) => reply.into_inner(),
         Ok(Err(status)) => {
             let error = describe_tls_failure(&status).map_or_else(
                 || status.message().to_owned(),
@@ -221,9 +219,8 @@ async fn probe(core: &Core, peer: u64, is_voter: bool) -> u64 {
             return peer;
         }
     };
-    // A peer that is still starting sends an empty report, which does not mean that its version has no reading.
-    if report.as_ref().is_none_or(|report| report.node == peer) {
-        let reading = report.as_ref().and_then(|report| report.clock);
+    // A peer that is still starting sends an empty report.
+    if let Some(reading) = report.clock {
         core.clocks.record(peer, reading, sent_ms);
     }
     connectivity.record_round_trip(peer, sent_at.elapsed(), Instant::now());

@@ -1,7 +1,7 @@
 //! Acts when this node is worse connected than its peers.
 //!
-//! A node is blocked, distant, lossy or isolated only if a better-connected peer reports so. A dead peer, or one whose version
-//! sends no reports, therefore causes none of these. Verdicts affect only availability: safety rests on Raft and on fences.
+//! A node is blocked, distant, lossy or isolated only if a better-connected peer reports so. A dead peer therefore
+//! causes none of these. Verdicts affect only availability: safety rests on Raft and on fences.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

@@ -54,7 +54,7 @@ pub(in crate::node) async fn succession_loop(core: Arc<Core>) {
             // Retry, because the other voters may not have noticed the failure yet.
             sleep(succession.heartbeat() / 2).await;
         }
-        // Nodes of older versions vote only after the full lease.
+        // A voter that has not seen the refusal votes only after the full lease.
         sleep(lease.saturating_sub(succession.silence())).await;
         if succession.is_silent_for(lease) && succession.is_refused().await {
             sleep(succession.candidacy_delay()).await;

@@ -21,7 +21,6 @@ use crate::node::leadership::leader::{Leader, LeaderWatch};
 use crate::peers::Peers;
 use crate::proto::command::Kind;
 use crate::proto::{self};
-use crate::state::{CommandPolicy, Feature};
 use crate::types::Raft;
 
 /// Maximum number of proposals that one node has in flight.
@@ -255,14 +254,4 @@ fn is_from_removed_node(reply: &proto::Reply) -> bool {
         return false;
     };
     refused.reason() == proto::Reason::StaleIncarnation && refused.actual == 0
-}
-
-/// The feature level that a command requires. A command with an owner requires at least `Feature::Owners`.
-pub(crate) fn level_for(kind: &Kind, writer: Writer<'_>) -> u32 {
-    let level = CommandPolicy::of(kind).level.max(crate::state::LEVEL_MIN);
-    match writer.owner {
-        "" => level,
-        owner if base::chat_names::is_person(owner) => level.max(Feature::ChatOwners.level()),
-        _ => level.max(Feature::Owners.level()),
-    }
 }

@@ -15,7 +15,8 @@ use super::{
     Abort, Context, Outcome, StoreError, Transaction, View, done, limits, nodes, require, sessions,
 };
 use crate::proto::{DeleteSession, DiscardWorkspace, Reason, ReserveWorkspace, SessionRecord};
-use crate::state::{Feature, table};
+use crate::state::level::LEVEL_11;
+use crate::state::table;
 
 /// Maximum number of reservations in the cluster, which bounds the work of one command.
 const RESERVATIONS_MAX: usize = 4096;
@@ -38,7 +39,7 @@ pub(super) fn reserve<V: View>(
     nodes::require_alive(rows, command.node, command.incarnation)?;
     let keys = reservation_keys(rows)?;
     require(keys.len() < RESERVATIONS_MAX, Reason::Full)?;
-    if context.level >= Feature::OwnerShares.level() && !context.owner.is_empty() {
+    if context.level >= LEVEL_11 && !context.owner.is_empty() {
         let prefix = table::workspace_reservation(Name::new(context.owner, "").as_stored());
         let owned = keys.iter().filter(|key| key.starts_with(&prefix)).count();
         require(owned < OWNER_RESERVATIONS_MAX, Reason::Full)?;

@@ -17,7 +17,8 @@ use super::{
     quorum, refuse, refuse_as, require,
 };
 use crate::proto::{self, BlobRecord, Reason};
-use crate::state::{Feature, table};
+use crate::state::level::LEVEL_11;
+use crate::state::table;
 
 /// Maximum number of nodes recorded as holders of one blob.
 const HOLDERS_MAX: usize = 64;
@@ -170,7 +171,7 @@ pub(super) fn delete_if_unreferenced<V: View>(
 
 /// Makes the command's owner responsible for the blob whenever it is unreferenced.
 fn attribute(context: &Context<'_>, record: &mut BlobRecord) {
-    if context.level >= Feature::Purges.level() {
+    if context.level >= LEVEL_11 {
         record.owner = Some(context.owner.to_owned());
     }
 }

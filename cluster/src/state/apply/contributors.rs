@@ -14,14 +14,15 @@ use super::{
 use crate::proto::{
     self, AgentRecord, CommitRecord, Contributors, Reason, SessionRecord, TaskRecord,
 };
-use crate::state::{Feature, table};
+use crate::state::level::LEVEL_10;
+use crate::state::table;
 
 /// Maximum number of commits that one command reads. Only a history from before level 10 needs more than one.
 const ANCESTORS_MAX: usize = 16;
 
 /// Adds the command's principal to a record's contributors.
 pub(super) fn add_sender(contributors: &mut Option<Contributors>, context: &Context<'_>) {
-    if context.level >= Feature::Contributors.level() && !context.principal.is_empty() {
+    if context.level >= LEVEL_10 && !context.principal.is_empty() {
         contributors.get_or_insert_default().add(context.principal);
     }
 }
@@ -47,7 +48,7 @@ pub(super) fn of_commit<V: View>(
     context: &Context<'_>,
     command: &proto::CommitHeap,
 ) -> Result<Option<Contributors>, StoreError> {
-    if context.level < Feature::Contributors.level() {
+    if context.level < LEVEL_10 {
         return Ok(None);
     }
     let mut contributors = Contributors::of(context.principal);

@@ -18,7 +18,7 @@ use super::{
     left_heaps, level_of, owners, refuse,
 };
 use crate::proto::{self, CommitRecord, ImageRecord, Reason};
-use crate::state::Feature;
+use crate::state::level::LEVEL_10;
 use crate::state::table::{self, Table};
 
 /// Maximum number of items of each kind that one command deletes.
@@ -95,7 +95,7 @@ pub(super) fn collect<V: View>(
     let (from, to) = before(Table::LooseBlobs, blobs_before_ms);
     let loose_blobs = rows.keys_before(&from, &to, limit)?;
     // With one heap of a chain per command, collection could not keep up with a busy session that is being trimmed.
-    let follows_parents = level_of(rows.get(&table::level())?)? >= Feature::HistoryPacks.level();
+    let follows_parents = level_of(rows.get(&table::level())?)? >= LEVEL_10;
     let mut position = 0;
     while let Some(key) = heaps.get(position).cloned() {
         position += 1;

@@ -20,7 +20,7 @@ use super::{
 use crate::proto::{
     self, ClosedAsk, LetterKind, Reason, TaskAsk, TaskLetter, TaskProgram, TaskState,
 };
-use crate::state::level::Feature;
+use crate::state::level::LEVEL_11;
 
 /// Maximum number of signals buffered until a program asks for them.
 const SIGNALS_MAX: usize = 100;
@@ -101,7 +101,7 @@ fn signal<V: View>(
         });
         require(!is_asked, Reason::Conflict)?;
         require(task.signals.len() < SIGNALS_MAX, Reason::Full)?;
-        if context.level >= Feature::SignalCharges.level() && !task.owner.is_empty() {
+        if context.level >= LEVEL_11 && !task.owner.is_empty() {
             letter.charged_bytes =
                 letter.value.len() as u64 + owners::blob_bytes(rows, &letter.blob)?;
             owners::require_quota(

@@ -3,7 +3,7 @@
 //! The usage of `admin` is not tracked: it has no quota, and most of its data predates the counters. A command may
 //! carry its owner's quota, and is rejected if it would exceed it (QUOTA, `actual` = the current usage).
 //!
-//! A person in Open WebUI is charged to the owner of its key. Such owners exist only from [`Feature::ChatOwners`] on.
+//! A person in Open WebUI is charged to the owner of its key. Such owners exist only from level 14 on.
 
 use base::chat_names::{account_of, is_person};
 use base::names::Name;
@@ -16,7 +16,8 @@ use crate::proto::{
     self, BlobRecord, OwnerQuota, OwnerRecord, Reason, Refused, SessionRecord, TagRecord,
     TaskRecord, TaskState,
 };
-use crate::state::{Feature, table};
+use crate::state::level::LEVEL_10;
+use crate::state::table;
 
 /// An amount of resources charged to an owner.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -292,8 +293,7 @@ fn task<V: View>(
     let record = TaskRecord {
         owner: to.to_owned(),
         session,
-        transferred: before.transferred
-            || (context.level >= Feature::TransferredTasks.level() && !to.is_empty()),
+        transferred: before.transferred || (context.level >= LEVEL_10 && !to.is_empty()),
         ..before.clone()
     };
     super::task_rows::hand_over(rows, context, &before, &record)

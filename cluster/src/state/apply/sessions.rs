@@ -36,7 +36,8 @@ use super::{
     limits, nodes, owners, refuse, refuse_as, require, restrictions, waiting_tasks,
 };
 use crate::proto::{self, CommitRecord, EngineState, LeftBy, Reason, SessionRecord};
-use crate::state::{Feature, table};
+use crate::state::level::LEVEL_10;
+use crate::state::table;
 
 /// How long after a claim a session cannot be taken from a live node, in ms. Without this, two nodes that cannot reach
 /// each other would keep taking the session from each other and never commit a run.
@@ -218,7 +219,7 @@ pub(super) fn move_to<V: View>(
     record.migration_obstacle.clear();
     record.move_notice = command.notice;
     // Otherwise, a session that returns to an old heap would look idle.
-    if context.level >= Feature::SessionIdentity.level() {
+    if context.level >= LEVEL_10 {
         record.reset_ms = context.time_ms;
     }
     record.fence = context.index;

@@ -5,7 +5,7 @@
 use super::task_rows::counts;
 use super::{Abort, Context, StoreError, Transaction, View, refuse_as};
 use crate::proto::{OwnerRecord, Reason};
-use crate::state::Feature;
+use crate::state::level::LEVEL_11;
 use crate::state::table::{self, Table};
 
 /// An owner's share of the reserve is this fraction of the limit.
@@ -34,7 +34,7 @@ pub(super) fn require_capacity<V: View>(
             continue;
         }
         let share = (max / SHARE_DIVISOR).max(SMALL_SHARE.min(max.div_ceil(2)));
-        let may_use_reserve = context.level >= Feature::OwnerShares.level()
+        let may_use_reserve = context.level >= LEVEL_11
             && count - max < max.saturating_add(overshoot)
             && unfinished_tasks(rows, owner, live + counts.waiting)? < share;
         if !may_use_reserve {

@@ -1,7 +1,7 @@
 //! Tests of the fence that keeps a removed blob from getting a record.
 
 use cluster::proto::{self, command::Kind};
-use cluster::state::Feature;
+use cluster::state::LEVEL_MIN;
 use prost::Message as _;
 
 use super::commands::{hash, register, up};
@@ -23,7 +23,7 @@ fn release(fence_index: u64) -> Kind {
 /// Applies a command, and returns its index.
 async fn apply(state: &mut StateHarness, kind: Kind, origin: Option<proto::Origin>) -> u64 {
     let command = proto::Command {
-        level: Feature::Purges.level(),
+        level: LEVEL_MIN,
         origin,
         kind: Some(kind),
         ..Default::default()

@@ -2,7 +2,7 @@
 
 use cluster::command::Command;
 use cluster::proto::{self, command::Kind};
-use cluster::state::Feature;
+use cluster::state::LEVEL_MIN;
 use cluster::types::{Entry, EntryPayload};
 
 use super::commands::{claim, id};
@@ -21,7 +21,7 @@ async fn apply_claim(
 ) -> (u64, u64) {
     let command = proto::Command {
         time_ms: BEGUN_MS + after_ms,
-        level: Feature::LapsedClaims.level(),
+        level: LEVEL_MIN,
         kind: Some(Kind::ClaimSession(proto::ClaimSession {
             lapsed_fence,
             ..claim(0, node)

@@ -2,7 +2,7 @@
 
 use cluster::command::Command;
 use cluster::proto::{self, command::Kind};
-use cluster::state::{CommandPolicy, Feature};
+use cluster::state::LEVEL_MIN;
 use cluster::types::{Entry, EntryPayload};
 use prost::Message as _;
 
@@ -36,7 +36,7 @@ async fn commit_and_blob_are_recorded_together() {
             ..branch(1, parent)
         };
         let command = proto::Command {
-            level: Feature::CommitBlobs.level(),
+            level: LEVEL_MIN,
             kind: Some(Kind::CommitHeap(commit)),
             ..proto::Command::default()
         };
@@ -49,23 +49,6 @@ async fn commit_and_blob_are_recorded_together() {
         assert_eq!(blob.map(|blob| blob.references), references, "{case}");
         let commit = state.reader.commit(&id(1)).await.unwrap();
         assert_eq!(commit.is_some(), references.is_some(), "{case}");
-    }
-}
-
-#[test]
-fn a_compressed_blob_raises_the_level_of_its_commit() {
-    for (is_compressed_pack, level) in [
-        (false, Feature::CommitBlobs.level()),
-        (true, Feature::CompressedPacks.level()),
-    ] {
-        let commit = proto::CommitHeap {
-            blobs: vec![proto::PutBlob {
-                is_compressed_pack,
-                ..proto::PutBlob::default()
-            }],
-            ..proto::CommitHeap::default()
-        };
-        assert_eq!(CommandPolicy::of(&Kind::CommitHeap(commit)).level, level);
     }
 }
 

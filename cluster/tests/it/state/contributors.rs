@@ -3,7 +3,7 @@
 use cluster::command::Command;
 use cluster::proto::command::Kind;
 use cluster::proto::{self, Contributors, LetterKind};
-use cluster::state::{Feature, open_approvals};
+use cluster::state::{LEVEL_MIN, open_approvals};
 use cluster::types::{Entry, EntryPayload};
 
 use super::commands::{
@@ -71,45 +71,21 @@ async fn contributors_survive_an_old_history_and_a_cut() {
     }
     let old = state.reader.commit(&id(60)).await.unwrap().unwrap();
     assert_eq!(old.contributors, None);
-    apply(
-        state,
-        Feature::Contributors.level(),
-        "author",
-        add(60, "replayed"),
-    )
-    .await;
-    apply(
-        state,
-        Feature::Contributors.level(),
-        "stranger",
-        add(60, "approver"),
-    )
-    .await;
+    apply(state, LEVEL_MIN, "author", add(60, "replayed")).await;
+    apply(state, LEVEL_MIN, "stranger", add(60, "approver")).await;
     apply(state, 0, "author", Kind::CreateTask(create(TASK))).await;
     let fence = apply(state, 0, "", Kind::AssignTask(assign(TASK, 2, 1))).await;
     let first = commit_step(approval_step(TASK, fence, &[]), 61, 60);
-    apply(state, Feature::Contributors.level(), "author", first).await;
+    apply(state, LEVEL_MIN, "author", first).await;
     let cut = proto::TaskStep {
         follows: id(61),
         ..approval_step(TASK, fence, &[1])
     };
-    let requested = apply(
-        state,
-        Feature::Contributors.level(),
-        "author",
-        commit_step(cut, 62, 0),
-    )
-    .await;
+    let requested = apply(state, LEVEL_MIN, "author", commit_step(cut, 62, 0)).await;
     let signal = inbox_message(TASK, 0, LetterKind::Signal, 0);
-    apply(state, Feature::Contributors.level(), "sender", signal).await;
+    apply(state, LEVEL_MIN, "sender", signal).await;
     for principal in ["author", "earliest", "replayed", "sender", "approver"] {
-        apply(
-            state,
-            Feature::Contributors.level(),
-            principal,
-            decision(TASK, requested, 1),
-        )
-        .await;
+        apply(state, LEVEL_MIN, principal, decision(TASK, requested, 1)).await;
         let task = state.reader.task("task-40").await.unwrap().unwrap();
         let is_open = open_approvals(&task).next().is_some();
         assert_eq!(is_open, principal != "approver", "{principal}");

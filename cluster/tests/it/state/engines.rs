@@ -1,24 +1,22 @@
 //! Tests of the commands that suspend an engine and move its sessions.
 
 use cluster::proto::{self, command::Kind};
-use cluster::state::CommandPolicy;
 use prost::Message as _;
 
 use super::golden::hex;
 
 #[test]
-fn suspension_has_a_stable_encoding_and_needs_level_11() {
-    for (suspended, level, bytes) in [
-        (None, 0, "ca02030a0107"),
-        (Some(true), 11, "ca02050a01071801"),
-        (Some(false), 11, "ca02050a01071800"),
+fn suspension_has_a_stable_encoding() {
+    for (suspended, bytes) in [
+        (None, "ca02030a0107"),
+        (Some(true), "ca02050a01071801"),
+        (Some(false), "ca02050a01071800"),
     ] {
         let kind = Kind::SetEngineState(proto::SetEngineState {
             id: vec![7],
             state: 0,
             suspended,
         });
-        assert_eq!(CommandPolicy::of(&kind).level, level);
         let command = proto::Command {
             kind: Some(kind),
             ..Default::default()
@@ -28,7 +26,7 @@ fn suspension_has_a_stable_encoding_and_needs_level_11() {
 }
 
 #[test]
-fn moves_have_a_stable_encoding_and_need_level_13() {
+fn moves_have_a_stable_encoding() {
     let policy = proto::MovePolicy {
         carries_values: true,
         sweep_percent: 10,
@@ -63,7 +61,6 @@ fn moves_have_a_stable_encoding_and_need_level_13() {
         (clear, "b215050a01071001"),
         (switch, "8a040332016e"),
     ] {
-        assert_eq!(CommandPolicy::of(&kind).level, 13);
         let mut encoded = Vec::new();
         kind.encode(&mut encoded);
         assert_eq!(hex(&encoded), bytes);

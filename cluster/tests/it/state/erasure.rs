@@ -2,7 +2,7 @@
 
 use base::names::Name;
 use cluster::proto::{self, ErasurePhase, ErasureStep, ErasureTarget, command::Kind};
-use cluster::state::{Feature, Table};
+use cluster::state::{LEVEL_MIN, Table};
 use prost::Message as _;
 
 use super::commands::{claim, commit, create, create_session, id, register};
@@ -33,7 +33,7 @@ impl Fixture {
     async fn apply_from(&mut self, node: Option<u64>, owner: &str, kind: Kind) {
         let sequence = 1000 + self.state.next();
         let command = proto::Command {
-            level: Feature::Erasures.level(),
+            level: LEVEL_MIN,
             // All generated import pins have expired by then.
             time_ms: 1 << 50,
             owner: owner.to_owned(),

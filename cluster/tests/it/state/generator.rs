@@ -6,7 +6,6 @@ use std::sync::LazyLock;
 use cluster::command::Command;
 use cluster::proto::command::Kind;
 use cluster::proto::{self, EngineState, Origin};
-use cluster::state::CommandPolicy;
 use cluster::types::{Entry, EntryPayload, LeaderId, LogId, Member, Membership};
 
 use super::client_calls;
@@ -15,6 +14,7 @@ use super::commands::{
     create_session, decide, failure, finish, fire, hash, id, inbox_message, package, pin_import,
     record_apply, register, step, up,
 };
+use super::levels::level_of;
 use super::{agents, connection_writes, contributors, history, templates};
 use crate::rng::SeededRng;
 
@@ -73,7 +73,7 @@ impl LogGenerator {
             _ => "",
         };
         let level = match &kind {
-            _ if CommandPolicy::of(&kind).level == 14 => 14,
+            _ if level_of(&kind) == 14 => 14,
             Kind::TaskCallsOut(command) if !command.connection.is_empty() => 13,
             Kind::ClaimClientCalls(_) | Kind::AnswerClientCall(_) => 10,
             Kind::TaskStep(step) if !step.client_calls.is_empty() => 10,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use cluster::proto::{self, command::Kind};
-use cluster::state::{Feature, StateReader};
+use cluster::state::{LEVEL_MIN, StateReader};
 use proptest::prelude::*;
 
 use super::commands::{commit, create_session, hash, id};
@@ -182,7 +182,7 @@ async fn apply(state: &mut StateHarness, kind: Kind) {
         ""
     };
     let command = proto::Command {
-        level: Feature::HistoryPacks.level(),
+        level: LEVEL_MIN,
         owner: owner.to_owned(),
         kind: Some(kind),
         ..proto::Command::default()
@@ -216,7 +216,7 @@ async fn a_pack_releases_only_the_deltas_that_it_absorbs() {
             absorbed_deltas: vec![id(absorbed)],
         };
         let command = proto::Command {
-            level: Feature::CompressedPacks.level(),
+            level: LEVEL_MIN,
             kind: Some(Kind::PackHistory(pack)),
             ..proto::Command::default()
         };

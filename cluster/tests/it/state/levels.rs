@@ -7,7 +7,7 @@ use cluster::command::Command;
 use cluster::node::{Cluster, Options, ProposeError};
 use cluster::proto::reply::Outcome;
 use cluster::proto::{self, command::Kind};
-use cluster::state::LEVEL;
+use cluster::state::{LEVEL, LEVEL_MIN, command_level};
 use cluster::types::{Entry, EntryPayload};
 
 use super::commands::id;
@@ -16,6 +16,11 @@ use super::harness::StateHarness;
 
 const AUTHOR: LogGenerator = LogGenerator { seed: 3 };
 const NEWER: u32 = LEVEL + 1;
+
+/// The level with which a node proposes one of its own commands.
+pub(super) fn level_of(kind: &Kind) -> u32 {
+    command_level(kind, Writer::default())
+}
 
 fn put(index: u64, level: u32) -> Entry {
     let put = proto::PutTag {
@@ -154,12 +159,8 @@ async fn does_not_propose_level_that_a_member_lacks() {
     else {
         panic!("registering an unused name must succeed");
     };
-    let into_another_engine = Kind::MoveSession(proto::MoveSession {
-        session_id: id(1),
-        engine_id: id(1),
-        ..proto::MoveSession::default()
-    });
-    for (incarnation, level) in [(1, 1), (2, 2)] {
+    let new_feature = Kind::WakeTask(proto::WakeTask::default());
+    for (incarnation, level) in [(1, LEVEL_MIN), (2, LEVEL)] {
         let up = Kind::NodeUp(proto::NodeUp {
             node: old.node,
             incarnation,
@@ -171,8 +172,8 @@ async fn does_not_propose_level_that_a_member_lacks() {
             .await
             .expect("the proposal commits");
         told(old.node, level).await;
-        let proposed = node.propose(into_another_engine.clone(), Writer::default(), deadline);
-        let refused = (level < 2).then_some(ProposeError::OlderMember { node: old.node });
+        let proposed = node.propose(new_feature.clone(), Writer::default(), deadline);
+        let refused = (level < LEVEL).then_some(ProposeError::OlderMember { node: old.node });
         assert_eq!(proposed.await.err(), refused, "level {level}");
     }
     node.shutdown().await;

@@ -1,7 +1,7 @@
 //! Tests of the markers that runs commit before their first side effect.
 
 use cluster::proto::{self, command::Kind};
-use cluster::state::{Feature, KEY_TTL_MS};
+use cluster::state::{KEY_TTL_MS, LEVEL_MIN};
 use prost::Message as _;
 
 use super::commands::{claim, id};
@@ -34,7 +34,7 @@ fn mark(execution: &str, replaces: &str, session_node: u64) -> proto::MarkRun {
 async fn apply(state: &mut StateHarness, after_ms: u64, kind: Kind) -> Option<String> {
     let command = proto::Command {
         time_ms: START_MS + after_ms,
-        level: Feature::RunMarkers.level(),
+        level: LEVEL_MIN,
         kind: Some(kind),
         ..proto::Command::default()
     };

@@ -5,7 +5,7 @@ use cluster::command::Command;
 use cluster::proto::command::Kind;
 use cluster::proto::hand_over::What;
 use cluster::proto::{self, KeyRole, OwnerRecord, Quota, TaskState};
-use cluster::state::{Feature, StateReader};
+use cluster::state::{LEVEL_MIN, StateReader};
 use cluster::types::{Entry, EntryPayload};
 use proptest::prelude::*;
 use prost::Message as _;
@@ -44,7 +44,7 @@ impl OwnerFixture {
         let index = self.stage.next();
         let command = proto::Command {
             time_ms: 1_800_000_000_000 + index,
-            level: Feature::Owners.level(),
+            level: LEVEL_MIN,
             owner: owner.to_owned(),
             quota: Some(Quota {
                 sessions: Some(SESSIONS_MAX),
@@ -299,7 +299,7 @@ fn owner_command_encoding_is_stable() {
             tasks: Some(2),
             stored_bytes: Some(3),
         }),
-        level: Feature::Owners.level(),
+        level: LEVEL_MIN,
         kind: Some(kind),
         ..proto::Command::default()
     };

@@ -1,13 +1,13 @@
 //! Tests the options and the idempotency key of `CreateSession`, and the record of a failed migration.
 
 use cluster::proto::{self, command::Kind};
-use cluster::state::{CommandPolicy, Feature};
 use prost::Message as _;
 
 use super::commands::{create_session, id};
 use super::generator::LogGenerator;
 use super::golden::hex;
 use super::harness::StateHarness;
+use super::levels::level_of;
 
 const START_MS: u64 = 1_800_000_000_000;
 
@@ -25,9 +25,7 @@ fn with_options(session: u64) -> proto::CreateSession {
 async fn apply(state: &mut StateHarness, kind: Kind, after_ms: u64) {
     let command = proto::Command {
         time_ms: START_MS + after_ms,
-        level: Feature::SessionIdentity
-            .level()
-            .max(CommandPolicy::of(&kind).level),
+        level: level_of(&kind),
         kind: Some(kind),
         ..proto::Command::default()
     };
@@ -152,7 +150,7 @@ fn allowlists_have_golden_bytes() {
         (delete, "f203022001"),
         (rename, "9204022801"),
     ] {
-        assert_eq!(CommandPolicy::of(&kind).level, 14);
+        assert_eq!(level_of(&kind), 14);
         let mut encoded = Vec::new();
         kind.encode(&mut encoded);
         assert_eq!(hex(&encoded), bytes);

@@ -557,7 +557,7 @@ async fn conditional_deletion_spares_a_changed_task() {
     ] {
         let command = proto::Command {
             time_ms: ended_ms + 10,
-            level: cluster::state::Feature::OwnerShares.level(),
+            level: cluster::state::LEVEL_MIN,
             kind: Some(Kind::DeleteTask(proto::DeleteTask {
                 id: "task-1".to_owned(),
                 if_changed_ms: Some(changed_ms),

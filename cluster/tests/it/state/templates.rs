@@ -2,7 +2,7 @@
 
 use base::names::Name;
 use cluster::proto::{self, command::Kind};
-use cluster::state::{Feature, OWNER_TEMPLATES_MAX};
+use cluster::state::{LEVEL_MIN, OWNER_TEMPLATES_MAX};
 
 use super::commands::{branch, hash, id};
 use super::generator::{LogGenerator, prelude};
@@ -46,7 +46,7 @@ pub fn image(heap: u64, base: u64) -> Kind {
 
 async fn apply(state: &mut StateHarness, owner: &str, kind: Kind) {
     let command = proto::Command {
-        level: Feature::Templates.level(),
+        level: LEVEL_MIN,
         owner: owner.to_owned(),
         kind: Some(kind),
         ..proto::Command::default()

@@ -1,13 +1,13 @@
 //! Tests that a program's first step is ordered against resets, takeovers and agents.
 
 use cluster::proto::{self, SessionRecord, command::Kind};
-use cluster::state::CommandPolicy;
 
 use super::agents::{self, NUMBER};
 use super::commands::{assign, branch, cancel, claim, create, create_session, id, step};
 use super::generator::LogGenerator;
 use super::golden::hex;
 use super::harness::StateHarness;
+use super::levels::level_of;
 
 const TASK: u64 = 1;
 
@@ -40,7 +40,7 @@ impl Fixture {
     async fn apply(&mut self, kind: Kind) -> SessionRecord {
         let command = proto::Command {
             time_ms: 1_800_000_000_000,
-            level: CommandPolicy::of(&kind).level,
+            level: level_of(&kind),
             kind: Some(kind),
             ..proto::Command::default()
         };
@@ -96,8 +96,8 @@ fn guards_have_golden_bytes() {
         session_hold: Some(hold),
         ..proto::TaskStep::default()
     });
-    assert_eq!(CommandPolicy::of(&reset).level, 14);
-    assert_eq!(CommandPolicy::of(&step).level, 14);
+    assert_eq!(level_of(&reset), 14);
+    assert_eq!(level_of(&step), 14);
     let mut encoded = Vec::new();
     reset.encode(&mut encoded);
     assert_eq!(hex(&encoded), "8a04024001");

@@ -182,7 +182,7 @@ def owner(nodes):
     """The index of the node that has the session of `lose`; its first run makes it."""
     client = Client(f"http://{nodes[0]}/api/exec")
     client.run("globalThis.n ??= 0; n", "counted")
-    print(int(client.get("/api/sessions/counted")["owner"].removeprefix("n")) - 1)
+    print(int(client.get("/api/sessions/counted")["node"].removeprefix("n")) - 1)
 
 
 def lose(nodes, lost, pid, led, killed, runs=50):

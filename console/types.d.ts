@@ -201,7 +201,7 @@ interface Agent {
   model: string;
   project?: string;
   session: string;
-  owner?: string;
+  belongs_to?: string;
   forked_from?: { agent_id: string; turn: number };
   turns: number;
   events: number;

@@ -174,7 +174,7 @@ export async function agentView(view) {
   ]);
   const showSummary = liveRegion(summary, (/** @type {Agent} */ it) => {
     const origin = it.forked_from && h("a", { href: address("agents", it.forked_from.agent_id) }, `forked at turn ${it.forked_from.turn}`);
-    const workspace = h("a", { href: address("sessions", it.session, { owner: ownerOf({ belongs_to: it.owner }, me), tab: "files" }) }, "Workspace");
+    const workspace = h("a", { href: address("sessions", it.session, { owner: ownerOf(it, me), tab: "files" }) }, "Workspace");
     return [badge(agentStatus(it)), metaItems(it.project, it.model, plural(it.turns, "turn"), costOf(it), origin, workspace)];
   });
   const showState = liveRegion(state, (/** @type {Pick<Agent, "status" | "waiting" | "error">} */ { status, waiting, error }) => [

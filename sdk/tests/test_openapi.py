@@ -32,7 +32,6 @@ SCHEMA_NAMES = {
 # The fields that both libraries leave out of their types, by schema, and why.
 ARGUMENT = "a parameter of the method, or set by the handle"
 OMITTED = {
-    "Agent": {"owner": "the same as belongs_to"},
     "CreateSessionBody": dict.fromkeys(["name", "from", "from_session_id", "commit"], ARGUMENT),
     "ExecutionBody": {"read_clock_or_random": "only in a replay for `session migrate`"},
     "ExecutionRequestBody": {
@@ -44,7 +43,6 @@ OMITTED = {
     "NewAgent": dict.fromkeys(["prompt", "session", "session_id"], ARGUMENT),
     "NewTaskBody": dict.fromkeys(["code", "session", "session_id", "tools"], ARGUMENT),
     "PutTemplateBody": {"code": ARGUMENT},
-    "SessionBody": {"owner": "the same as node"},
 }
 SOURCE = "".join((ROOT / "sdk/typescript/src" / name).read_text() for name in ("types.ts", "records.ts"))
 INTERFACES = {name: (base, body) for name, base, body in re.findall(r"interface (\w+)(?: extends (\w+))? {(.*?)^}", SOURCE, re.M | re.S)}

@@ -23,7 +23,7 @@ pub fn sessions(rows: &[SessionBody]) -> Table {
             "HEAP",
             rows.iter().map(|row| short_heap(&or_empty(&row.heap))),
         )
-        .text("NODE", rows.iter().map(|row| or_empty(&row.owner)))
+        .text("NODE", rows.iter().map(|row| or_empty(&row.node)))
         .column("CREATED", rows.iter().map(|row| age(&row.created_at)))
         .column(
             "LAST USED",

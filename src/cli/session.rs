@@ -397,7 +397,7 @@ fn restore_hint(left: &str) -> String {
 fn write_session(session: &SessionBody, out: &mut dyn io::Write) -> io::Result<()> {
     let owner = session.belongs_to.as_ref();
     let owner = owner.map_or_else(String::new, |owner| format!(" owned by {owner:?}"));
-    let place = match &session.owner {
+    let place = match &session.node {
         Some(node) => format!("on {node}"),
         None => "can start on any node".to_owned(),
     };

@@ -209,7 +209,6 @@ pub(super) fn render(record: &AgentRecord) -> Result<Agent, Error> {
         model: settings.model,
         project: settings.project,
         session: session_name(record),
-        owner: Owner::of_record(&record.owner).non_admin_name(),
         belongs_to: Owner::of_record(&record.owner).non_admin_name(),
         forked_from: settings.forked_from,
         turns: summary.turns,

@@ -225,9 +225,6 @@ pub struct Agent {
     pub session: String,
     /// The owner, unless it is `admin`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub owner: Option<String>,
-    /// The same as `owner`, under the name that other resources use.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub belongs_to: Option<String>,
     /// Set for a fork.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -24,7 +24,7 @@ use super::{ErrorBody, rfc3339};
     "heap": "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
     "commits": 12,
     "engine": "1b4f0e9851971998e732078544c96b36c3d01cedf7caa332359d6f1d83567014",
-    "owner": "n2",
+    "node": "n2",
     "restore_bytes": 48211,
     "created_at": "2026-01-02T03:04:05.678Z"
 }))]
@@ -44,9 +44,6 @@ pub struct SessionBody {
     /// The worker version that created the session and must run it.
     pub engine: String,
     /// The node that runs the session, if any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub owner: Option<String>,
-    /// The same as `owner`, under the name that tasks use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// The labels.
@@ -354,8 +351,7 @@ impl From<SessionInfo> for SessionBody {
             heap: info.heap.map(|heap| heap.to_string()),
             commits: info.commits,
             engine: info.engine,
-            node: info.owner.clone(),
-            owner: info.owner,
+            node: info.owner,
             labels: info.labels,
             idle_secs: info.idle_secs,
             warm: info.warm,

@@ -37,10 +37,6 @@ pub struct TagBody {
     /// When it was written (RFC 3339, UTC).
     #[schema(format = DateTime)]
     pub changed_at: String,
-    /// The same as `changed_at`, under the name that agents use.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(format = DateTime)]
-    pub updated_at: Option<String>,
 }
 
 /// A tag to write.
@@ -112,7 +108,6 @@ impl From<Tag> for TagBody {
             heap: tag.heap.map(|heap| heap.to_string()),
             version: tag.version,
             changed_at: rfc3339(tag.changed_ms),
-            updated_at: Some(rfc3339(tag.changed_ms)),
         }
     }
 }

@@ -114,7 +114,7 @@ class Nemesis:
     def rank_victims(self, role: str, random: Random) -> list[Node]:
         """Returns all nodes. The first one owns a session, and the leadership moves so that it has the given role."""
         nodes = random.sample(self.cluster.nodes, len(self.cluster.nodes))
-        owner = nodes[0].request("GET", f"/api/sessions/{Lists.sessions[0]}", timeout_secs=1).json.get("owner")
+        owner = nodes[0].request("GET", f"/api/sessions/{Lists.sessions[0]}", timeout_secs=1).json.get("node")
         leader = self.cluster.survey().leader
         nodes.sort(key=lambda node: (node.name != owner, node is leader))
         if (leader is nodes[0]) != (role == "leader"):

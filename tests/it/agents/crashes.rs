@@ -70,7 +70,7 @@ async fn an_agent_survives_the_loss_of_its_nodes() {
 
     let mut node = Value::Null;
     wait_until("the command", async || {
-        node = api.get(&workspace).await["owner"].take();
+        node = api.get(&workspace).await["node"].take();
         let line = format!(
             "GET /api/executions?status=running&node={}",
             node.as_str().unwrap_or("none")
@@ -100,7 +100,7 @@ async fn an_agent_survives_the_loss_of_its_nodes() {
     );
     fleet.start(victim).await;
 
-    let (victim, api) = kill(&mut fleet, &api.get(&workspace).await["owner"]).await;
+    let (victim, api) = kill(&mut fleet, &api.get(&workspace).await["node"]).await;
     api.send(&agent, "Run it once more").await;
     assert_eq!(api.stopped(&agent, "idle").await["answer"], "It passes.");
     assert_eq!(api.diff(&agent).await, FIX);
@@ -147,11 +147,11 @@ async fn a_package_a_temporary_file_and_a_commit_survive_but_not_in_an_earlier_f
 
     model.control("/held?wait=1", json!({})).await;
     let workspace = format!("/api/sessions/{}", text(&api.get(&agent).await["session"]));
-    let owner = api.get(&workspace).await["owner"].take();
+    let owner = api.get(&workspace).await["node"].take();
     let (_, api) = kill(&mut fleet, &owner).await;
     // A command that is sent to the dead node may be reported as interrupted.
     wait_until("the end of the node's lease", async || {
-        api.get(&workspace).await["owner"] != owner
+        api.get(&workspace).await["node"] != owner
     })
     .await;
     model.control("/release", json!({})).await;

@@ -48,7 +48,7 @@ async fn a_fix_survives_its_node_and_a_fork_predates_it() {
     let owner = fleet
         .members
         .iter()
-        .position(|it| session["owner"] == it.name.as_str());
+        .position(|it| session["node"] == it.name.as_str());
     let owner = owner.expect("the session has an owner");
     let other = (owner + 1) % 3;
     let request = bash_with(

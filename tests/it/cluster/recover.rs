@@ -57,7 +57,7 @@ async fn recovers_new_cluster_from_one_surviving_node() {
     fleet.assert_same_state().await;
     // Blobs need not be on every node, but the node that ran the session has a copy.
     let (_, session) = fleet.get(0, "/api/sessions/s").await;
-    let owner = fleet.members.iter().find(|it| session["owner"] == it.name);
+    let owner = fleet.members.iter().find(|it| session["node"] == it.name);
     let left = owner.expect("a member").directory.clone();
     let left = left.to_str().expect("text");
     let new = tempfile::tempdir().expect("a directory");
@@ -77,7 +77,7 @@ async fn recovers_new_cluster_from_one_surviving_node() {
     assert_eq!(empty.code, Some(1), "{empty:?}");
 
     // A recently replaced node has no blobs. Recovery keeps what needs no blobs and lists the sessions that are lost.
-    let poor = fleet.members.iter().find(|it| session["owner"] != it.name);
+    let poor = fleet.members.iter().find(|it| session["node"] != it.name);
     let poor = poor.expect("another node exists");
     std::fs::remove_dir_all(poor.directory.join("blobs")).expect("the directory can be removed");
     let tried = format!("{new}-tried");

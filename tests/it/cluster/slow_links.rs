@@ -82,7 +82,7 @@ async fn a_very_distant_follower_releases_its_sessions() {
     .await;
     assert_eq!(run(&fleet, others(owner)[0], "second", INCREMENT).await, 2);
     let (_, session) = fleet.get(others(owner)[0], "/api/sessions/s").await;
-    assert_ne!(session["owner"], json!(fleet.members[owner].name));
+    assert_ne!(session["node"], json!(fleet.members[owner].name));
     await_status(&fleet, 1, &["a round trip takes", "--heartbeat-ms"]).await;
     heal(&fleet).await;
 }

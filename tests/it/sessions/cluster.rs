@@ -29,7 +29,7 @@ async fn owner(fleet: &Fleet, through: usize, session: &str) -> usize {
     let (_, info) = fleet
         .get(through, &format!("/api/sessions/{session}"))
         .await;
-    let name = info["owner"].as_str().unwrap_or_else(|| panic!("{info}"));
+    let name = info["node"].as_str().unwrap_or_else(|| panic!("{info}"));
     let index = fleet.members.iter().position(|member| member.name == name);
     index.expect("a member")
 }

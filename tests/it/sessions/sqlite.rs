@@ -108,7 +108,7 @@ async fn open_database_survives_failover_and_fork() {
     assert_eq!(result(&fleet, 0, "s", LOAD).await, "apple");
     assert_eq!(chart(&fleet, 0, "s").await, with(""));
     let (_, session) = fleet.get(0, "/api/sessions/s").await;
-    assert_eq!(session["owner"], fleet.members[0].name);
+    assert_eq!(session["node"], fleet.members[0].name);
 
     fleet.kill(0);
     let rest = result(

@@ -162,7 +162,7 @@ async fn any_node_joins_them_until_a_drain_a_failover_or_an_erasure() {
         let (_, session) = fleet.get(through, "/api/sessions/s").await;
         let mut members = fleet.members.iter();
         members
-            .position(|member| session["owner"] == member.name.as_str())
+            .position(|member| session["node"] == member.name.as_str())
             .expect("an owner")
     };
 

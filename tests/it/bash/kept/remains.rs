@@ -244,7 +244,7 @@ async fn a_drain_commits_their_files_before_another_node_takes_the_session() {
         wait_until("the session's node", async || {
             let (_, session) = fleet.get(0, "/api/sessions/s").await;
             let mut members = fleet.members.iter();
-            owner = members.position(|member| session["owner"] == member.name.as_str());
+            owner = members.position(|member| session["node"] == member.name.as_str());
             owner.is_some()
         })
         .await;

@@ -36,9 +36,7 @@ OMITTED = {
     "ExecutionBody": {"read_clock_or_random": "only in a replay for `session migrate`"},
     "ExecutionRequestBody": {
         **dict.fromkeys(["code", "session", "session_id", "tools"], ARGUMENT),
-        "execution_timeout_secs": "the name that mcp-js has for timeout_ms",
         "replies_of": "replays a run for `session migrate`, which is administration",
-        "tags": "must be empty, and exists for the clients of mcp-js",
     },
     "NewAgent": dict.fromkeys(["prompt", "session", "session_id"], ARGUMENT),
     "NewTaskBody": dict.fromkeys(["code", "session", "session_id", "tools"], ARGUMENT),

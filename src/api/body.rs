@@ -26,8 +26,6 @@ with_run_options! {
         language: Option<LanguageName>,
         /// The value of the global `input`, as JSON text.
         input: Option<String>,
-        /// The timeout in seconds. Cannot be combined with `timeout_ms`.
-        execution_timeout_secs: Option<u64>,
         /// The session to run in. It is created if it does not exist.
         session: Option<String>,
         /// The id that `session` must have. The request then fails with 404 if that session no longer exists.
@@ -181,7 +179,6 @@ fn source(
         code: code.into_owned(),
         language: options.language.or(language),
         input: input.map(std::sync::Arc::from),
-        execution_timeout_secs: options.execution_timeout_secs,
         session: options.session,
         session_id: options.session_id,
         heap: options.heap,
@@ -240,7 +237,7 @@ mod tests {
         .expect("valid");
         assert_eq!((body.code.as_str(), body.heap_mb), ("1", Some(9)));
         for content_type in ["", "text/plain", "application/octet-stream"] {
-            let query = "?heap_memory_max_mb=9&input=%7B%22a%22:1%7D";
+            let query = "?heap_mb=9&input=%7B%22a%22:1%7D";
             let body = parsed(content_type, query, "1").expect("valid");
             assert_eq!((body.code.as_str(), body.heap_mb), ("1", Some(9)));
             assert_eq!(body.input.expect("an input").get(), "{\"a\":1}");

@@ -6,16 +6,13 @@ use std::ffi::OsStr;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
+use common::removed::RemovedName;
 
 /// Pairs of a flag and an alias variable, which applies when the flag's `MCP_V8_…` variable is not set.
-const ALIASES: [(&str, &str); 9] = [
+const ALIASES: [(&str, &str); 5] = [
     ("http-port", "PORT"),
     ("directory-path", "STATE_PATH"),
-    ("directory-path", "MCP_V8_HEAP_DIR"),
     ("projects-path", "PROJECTS_PATH"),
-    ("runs-max", "MCP_V8_MAX_CONCURRENT_EXECUTIONS"),
-    ("timeout-secs", "MCP_V8_EXECUTION_TIMEOUT"),
-    ("heap-mb", "MCP_V8_HEAP_MEMORY_MAX"),
     ("jwt-secret", "JWT_SECRET"),
     ("jwks-url", "JWKS_URL"),
 ];
@@ -55,6 +52,14 @@ pub fn port_is_from_generic_variable(serve: &ArgMatches) -> bool {
     let own = is_set(&variable("http-port"));
     !own && serve.value_source("http_port") == Some(ValueSource::EnvVariable)
         && !serve.contains_id("sse_port")
+}
+
+/// Fails if the variable of a removed setting is set. Ignoring it could start the node on another data directory.
+pub fn refuse_removed_variables() -> Result<(), RemovedName> {
+    env::vars_os()
+        .filter(|(_, value)| !value.is_empty())
+        .find_map(|(name, _)| RemovedName::variable(name.to_str()?))
+        .map_or(Ok(()), Err)
 }
 
 /// Returns an unrecognized variable that resembles one of a protection, and that variable.
@@ -191,7 +196,6 @@ mod tests {
             "MCP_V8_CONFIG",
             "MCP_V8_SERVICE_HOST",
             "MCP_V8_PORT_8080_TCP_ADDR",
-            "MCP_V8_HEAP_MEMORY_MAX",
             "MCP_V8_SSE_SERVICE_HOST",
             "MCP_V8_SSE_PORT_8081_TCP",
             "HOME",

@@ -217,6 +217,7 @@ fn serve(mut args: ServeArgs, port_is_anybodys: bool) -> ExitCode {
 }
 
 fn config(args: ServeArgs) -> Result<Config, common::config::Error> {
+    environment::refuse_removed_variables()?;
     let file = args
         .config
         .as_deref()

@@ -18,13 +18,12 @@ async fn flags_override_env_and_env_overrides_file() {
         .arg(file.path())
         .env("MCP_V8_STACK_KB", "600")
         .env("MCP_V8_QUEUE_MAX", "8")
-        .env("MCP_V8_HEAP_MEMORY_MAX", "24")
         .args(["--queue-max", "9", "--http-port", "0"]);
     let node = Node::spawn(command, 1).await;
     let limits = &node.health().await["limits"];
     assert_eq!(
-        limits["heap_mb"]["default"], 24,
-        "the environment variable's alias overrides the file"
+        limits["heap_mb"]["default"], 20,
+        "the file overrides the default"
     );
     assert_eq!(
         limits["stack_kb"]["default"], 600,

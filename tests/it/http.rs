@@ -25,7 +25,7 @@ async fn source_bodies() {
         ),
         (
             "text/plain",
-            "?input=%7B%22a%22%3A5%7D&timeout_ms=5000&heap_memory_max_mb=32",
+            "?input=%7B%22a%22%3A5%7D&timeout_ms=5000&heap_mb=32",
             "input.a",
             json!(5),
         ),

@@ -39,9 +39,6 @@ async fn heap() {
             "heap_limit",
         );
     }
-    // The field's alias behaves the same way.
-    let body = json!({"code": hold_mib(20), "heap_memory_max_mb": 16});
-    assert_ended(&server.exec_ok(body).await, "out_of_memory", "heap_limit");
 }
 
 /// Garbage collection may be infrequent, but it runs before garbage fills a small limit.
@@ -143,7 +140,7 @@ async fn wall_clock() {
         ),
         (json!({"code": "for (;;);"}), 1000.0..1900.0),
         (
-            json!({"code": "for (;;);", "execution_timeout_secs": 2}),
+            json!({"code": "for (;;);", "timeout_ms": 2000}),
             2000.0..2900.0,
         ),
     ] {
@@ -162,18 +159,16 @@ async fn wall_clock() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rejects_limits_above_maximum() {
     let server = Node::start(&[]).await;
-    for (field, asked, named, max) in [
-        ("timeout_ms", 300_001u64, "timeout_ms", "300000"),
-        ("execution_timeout_secs", 301, "timeout_ms", "300000"),
-        ("heap_mb", 513, "heap_mb", "512"),
-        ("heap_memory_max_mb", 513, "heap_mb", "512"),
-        ("array_buffer_mb", 513, "array_buffer_mb", "512"),
-        ("memory_mb", 1025, "memory_mb", "1024"),
-        ("stack_kb", 8193, "stack_kb", "8192"),
-        ("result_bytes", (16 << 20) + 1, "result_bytes", "16777216"),
-        ("output_bytes", (16 << 20) + 1, "output_bytes", "16777216"),
-        ("heap_mb", u64::MAX, "heap_mb", "512"),
-        ("execution_timeout_secs", u64::MAX, "timeout_ms", "300000"),
+    for (field, asked, max) in [
+        ("timeout_ms", 300_001u64, "300000"),
+        ("heap_mb", 513, "512"),
+        ("array_buffer_mb", 513, "512"),
+        ("memory_mb", 1025, "1024"),
+        ("stack_kb", 8193, "8192"),
+        ("result_bytes", (16 << 20) + 1, "16777216"),
+        ("output_bytes", (16 << 20) + 1, "16777216"),
+        ("heap_mb", u64::MAX, "512"),
+        ("timeout_ms", u64::MAX, "300000"),
     ] {
         let (status, problem) = server
             .exec_rejected(json!({"code": "1", field: asked}))
@@ -183,7 +178,7 @@ async fn rejects_limits_above_maximum() {
             (400, &json!("limit_too_large")),
             "{problem}"
         );
-        assert_eq!(problem["field"], named);
+        assert_eq!(problem["field"], field);
         let detail = problem["detail"].as_str().expect("text");
         assert!(detail.contains(max), "{detail}");
     }

@@ -10,14 +10,11 @@ async fn common_flags_and_request_values_are_accepted() {
     let directory = tempfile::tempdir().expect("a directory");
     let description = directory.path().join("description");
     std::fs::write(&description, "Runs code.").expect("the file is written");
-    let heaps = directory.path().join("heaps");
     let mut command = program();
     command
-        .args(["--http-port=0", "--heap-store=dir", "--instructions=@@all"])
-        .arg(format!("--run-js-description=@{}", description.display()))
-        .arg(format!("--heap-dir={}", heaps.display()));
+        .args(["--http-port=0", "--instructions=@@all"])
+        .arg(format!("--run-js-description=@{}", description.display()));
     let node = Node::spawn(command, 1).await;
-    assert!(heaps.is_dir());
     let tools = request(&node, "tools/list", json!({})).await;
     assert_eq!(tools["tools"][0]["description"], "Runs code.");
     let client = json!({"protocolVersion": "2025-06-18", "capabilities": {}, "clientInfo": {"name": "t", "version": "1"}});
@@ -27,15 +24,13 @@ async fn common_flags_and_request_values_are_accepted() {
     );
 
     let (_, execution) = node
-        .exec(json!({"code": "console.log(1)", "tags": null}))
+        .exec(json!({"code": "console.log(1)"}))
         .await;
     let id = execution["execution_id"].as_str().expect("an execution");
     let page = node
         .get(&format!("/api/executions/{id}/output?line_offset=0"))
         .await;
     assert_eq!(page.json::<Value>().await.expect("JSON")["data"], "1\n");
-    let (_, problem) = node.exec(json!({"code": "1", "tags": {"a": "b"}})).await;
-    assert_eq!(problem["field"], "tags");
 
     let served = node.get("/api/openapi.json").await.text().await;
     let printed = run(program().arg("--print-openapi")).await;
@@ -48,8 +43,6 @@ async fn other_flags_name_their_equivalent() {
         ("--cluster-port 4000", "--cluster-addr"),
         ("serve --allow-external-modules", "--allow-packages"),
         ("--mcp-server=a=stdio:b", "--mcp-servers FILE"),
-        ("--heap-store s3", "requires --s3-bucket"),
-        ("--heap-store dir --stateless", "contradicts --stateless"),
         ("--instructions @missing", "cannot read missing"),
     ] {
         let output = run(program().args(arguments.split(' '))).await;

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::sessions::mcp_replies::request;
-use crate::support::Node;
+use crate::support::{Node, program, run};
 
 #[track_caller]
 fn assert_advice(message: &str, name: &str, replacement: &str) {
@@ -42,5 +42,46 @@ async fn paging_parameters_name_the_cursor() {
     for tool in ["session_list", "tag_list"] {
         let error = tool_error(&node, tool, json!({"after": "a"})).await;
         assert_advice(&error, "after", "`cursor`");
+    }
+}
+
+#[tokio::test]
+async fn fields_of_a_run_name_their_replacement() {
+    let node = Node::start(&[]).await;
+    for (name, value, replacement) in [
+        ("heap_memory_max_mb", json!(16), "`heap_mb`"),
+        ("execution_timeout_secs", json!(2), "`timeout_ms`"),
+        ("tags", Value::Null, "/api/tags"),
+    ] {
+        let body = json!({"code": "1", name: value});
+        let (status, problem) = node.exec_rejected(body.clone()).await;
+        assert_eq!((status, &problem["field"]), (400, &json!(name)));
+        assert_advice(&problem.to_string(), name, replacement);
+        assert_advice(&tool_error(&node, "run_js", body).await, name, replacement);
+    }
+}
+
+#[tokio::test]
+async fn settings_stop_the_node_as_flags_variables_and_keys() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("config.toml");
+    for (key, replacement) in [
+        ("heap-store", "--stateless"),
+        ("heap-dir", "--directory-path"),
+        ("heap-memory-max", "--heap-mb"),
+        ("execution-timeout", "--timeout-secs"),
+        ("max-concurrent-executions", "--runs-max"),
+    ] {
+        let flag = format!("--{key}");
+        let variable = format!("MCP_V8_{}", key.to_uppercase().replace('-', "_"));
+        std::fs::write(&file, format!("{key} = 1")).expect("the file is written");
+        for (name, output) in [
+            (&flag, run(program().arg(&flag).arg("1")).await),
+            (&flag, run(program().arg("--config").arg(&file)).await),
+            (&variable, run(program().env(&variable, "1")).await),
+        ] {
+            assert_eq!(output.code, Some(2), "{name}: {}", output.err);
+            assert_advice(&output.err, name, replacement);
+        }
     }
 }

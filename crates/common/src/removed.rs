@@ -4,6 +4,8 @@
 /// Where a name was accepted.
 #[derive(Clone, Copy)]
 enum Kind {
+    /// As a flag, its variable and its key in the configuration file.
+    Setting,
     /// In the bodies, queries and tool calls that accept the given field.
     FieldBeside(&'static str),
 }
@@ -12,6 +14,26 @@ const USE_CURSOR: &str = "pass the previous page's `next_cursor` as `cursor`";
 
 /// Each name, and what to do instead.
 const REMOVED: &[(&str, Kind, &str)] = &[
+    (
+        "heap-store",
+        Kind::Setting,
+        "replace the value `none` with --stateless or MCP_V8_STATELESS=true, and remove any other value",
+    ),
+    (
+        "heap-dir",
+        Kind::Setting,
+        "set --directory-path or MCP_V8_DIRECTORY_PATH to the same directory instead",
+    ),
+    ("heap-memory-max", Kind::Setting, "use --heap-mb or MCP_V8_HEAP_MB"),
+    ("execution-timeout", Kind::Setting, "use --timeout-secs or MCP_V8_TIMEOUT_SECS"),
+    ("max-concurrent-executions", Kind::Setting, "use --runs-max or MCP_V8_RUNS_MAX"),
+    ("heap_memory_max_mb", Kind::FieldBeside("heap_mb"), "use `heap_mb`"),
+    ("execution_timeout_secs", Kind::FieldBeside("timeout_ms"), "use `timeout_ms`, which is in milliseconds"),
+    (
+        "tags",
+        Kind::FieldBeside("code"),
+        "omit it, and tag the run's heap with PUT /api/tags/NAME, or create the session with `labels`",
+    ),
     ("after", Kind::FieldBeside("cursor"), USE_CURSOR),
     ("before", Kind::FieldBeside("cursor"), USE_CURSOR),
 ];
@@ -25,6 +47,21 @@ pub struct RemovedName {
 }
 
 impl RemovedName {
+    /// Looks up a flag, given without its leading dashes.
+    pub fn flag(flag: &str) -> Option<Self> {
+        Self::find(&format!("--{flag}"), |removed, kind| {
+            removed == flag && matches!(kind, Kind::Setting)
+        })
+    }
+
+    /// Looks up an environment variable.
+    pub fn variable(name: &str) -> Option<Self> {
+        let suffix = name.strip_prefix("MCP_V8_")?;
+        Self::find(name, |removed, kind| {
+            removed.to_uppercase().replace('-', "_") == suffix && matches!(kind, Kind::Setting)
+        })
+    }
+
     /// Looks up an unknown field, query parameter or tool argument of a request that takes the `accepted` ones.
     pub fn field(name: &str, accepted: &[&str]) -> Option<Self> {
         Self::find(name, |removed, kind| {

@@ -1,6 +1,5 @@
 //! The JSON body of a request to run code, and the validation errors shared by all request bodies.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use common::caller::{Caller, MalformedOwner};
@@ -29,10 +28,6 @@ with_shared_fields! {
     pub struct ExecutionRequestBody {
         ..code
         {
-            /// The timeout in seconds. Cannot be combined with `timeout_ms`.
-            #[serde(default, skip_serializing_if = "Option::is_none")]
-            #[schema(minimum = 1)]
-            pub execution_timeout_secs: Option<u64>,
             /// The name of the session to run in, created if needed. Its state persists for the next run, on any node.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             #[schema(min_length = 1, max_length = 256)]
@@ -53,9 +48,6 @@ with_shared_fields! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(min_length = 1, max_length = 255)]
         pub idempotency_key: Option<String>,
-        /// Must be null or empty. Clients of mcp-js send this field; use `PUT /api/tags/{name}` to tag a heap.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub tags: Option<BTreeMap<String, String>>,
     }
 }
 
@@ -114,11 +106,6 @@ pub enum ValidationError {
         /// The field that holds the timestamp.
         field: &'static str,
     },
-    /// The request has the heap tags of mcp-js.
-    #[error(
-        "a run cannot set `tags`; tag its heap with PUT /api/tags/NAME, or create the session with `labels`"
-    )]
-    Tags,
     /// The deadline is not a valid duration.
     #[error("`deadline`: {0}")]
     Deadline(#[from] common::util::duration::MalformedDuration),
@@ -154,7 +141,6 @@ impl CallerError for ValidationError {
             | Self::Needs { field, .. }
             | Self::Time { field } => field,
             Self::Heap(_) => "heap",
-            Self::Tags => "tags",
             Self::Deadline(_) => "deadline",
             Self::Owner(_) => "owner",
             Self::AllowNet(_) => "allow_net",
@@ -229,26 +215,13 @@ impl From<LanguageName> for Language {
 impl ExecutionRequestBody {
     /// Validates the body and converts it into an execution request for `caller`.
     pub fn into_request(self, caller: &Caller) -> Result<ExecutionRequest, ValidationError> {
-        if self.tags.as_ref().is_some_and(|tags| !tags.is_empty()) {
-            return Err(ValidationError::Tags);
-        }
         if self.session_id.is_some() && self.session.is_none() {
             return Err(ValidationError::Needs {
                 field: "session_id",
                 other: "session",
             });
         }
-        let mut options = RunOptions::from(&self);
-        options.limits.timeout_ms = match (self.timeout_ms, self.execution_timeout_secs) {
-            (Some(_), Some(_)) => {
-                return Err(ValidationError::Both {
-                    field: "timeout_ms",
-                    other: "execution_timeout_secs",
-                });
-            }
-            (timeout_ms, None) => timeout_ms,
-            (None, Some(seconds)) => Some(seconds.saturating_mul(1000)),
-        };
+        let options = RunOptions::from(&self);
         runs::run::Allowlists::check_tools(self.allow_tools.as_deref())?;
         let has_files = !self.files.is_empty() || !self.return_files.is_empty();
         let files = RunFileRequest {
@@ -289,24 +262,6 @@ mod tests {
 
     fn parse(json: &str) -> Result<ExecutionRequestBody, serde_json::Error> {
         serde_json::from_str(json)
-    }
-
-    #[test]
-    fn accepts_limit_aliases() {
-        let body = parse(r#"{"code":"1","heap_memory_max_mb":32,"execution_timeout_secs":7}"#)
-            .expect("well formed");
-        let request = body
-            .into_request(&Caller::anonymous_admin())
-            .expect("valid");
-        assert_eq!(request.options.limits.heap_mb, Some(32));
-        assert_eq!(request.options.limits.timeout_ms, Some(7000));
-        assert!(parse(r#"{"code":"1","heap_memory_max_mb":32,"heap_mb":32}"#).is_err());
-        let both = parse(r#"{"code":"1","timeout_ms":1,"execution_timeout_secs":1}"#);
-        assert!(
-            both.expect("well formed")
-                .into_request(&Caller::anonymous_admin())
-                .is_err()
-        );
     }
 
     #[test]

@@ -209,17 +209,6 @@ mod tests {
     }
 
     #[test]
-    fn accepts_aliases_but_not_duplicates() {
-        let request =
-            parse(json!({"code": "1", "heap_memory_max_mb": 16, "execution_timeout_secs": 2}))
-                .unwrap();
-        assert_eq!(request.options.limits.heap_mb, Some(16));
-        assert_eq!(request.options.limits.timeout_ms, Some(2000));
-        let error = parse(json!({"code": "1", "heap_mb": 1, "heap_memory_max_mb": 2}));
-        assert!(error.unwrap_err().contains("cannot be combined"));
-    }
-
-    #[test]
     fn null_input_is_preserved() {
         let input = |value: Value| parse(value).unwrap().input.map(|raw| raw.get().to_owned());
         assert_eq!(

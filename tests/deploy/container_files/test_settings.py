@@ -14,12 +14,16 @@ from .compose import CLUSTERS, DEPLOYMENTS, copy_project, file_options, resolve_
 VARIABLE = re.compile(r"MCP_V8_\w+")
 NODES = {"n1", "n2", "n3", "compute", "mcp-v8"}
 OWNED = {
-    *("MCP_V8_HTTP_PORT", "MCP_V8_SSE_PORT", "MCP_V8_BIND_HOST", "MCP_V8_DIRECTORY_PATH", "MCP_V8_HEAP_DIR", "MCP_V8_PROJECTS_PATH"),
+    *("MCP_V8_HTTP_PORT", "MCP_V8_SSE_PORT", "MCP_V8_BIND_HOST", "MCP_V8_DIRECTORY_PATH", "MCP_V8_PROJECTS_PATH"),
     *("MCP_V8_NODE_ID", "MCP_V8_CLUSTER_ADDR", "MCP_V8_ADVERTISE_ADDR", "MCP_V8_PEERS", "MCP_V8_JOIN"),
     *("MCP_V8_COMPUTE", "MCP_V8_LEARNER", "MCP_V8_STANDBY", "MCP_V8_PUBLISHED_AT"),
 }
 OWNED_BY_CLUSTERS = {"MCP_V8_TLS_CERT", "MCP_V8_TLS_KEY"}
 OWNED_BY_STATELESS_FILES = {"MCP_V8_STATELESS"}
+# Compose passes these so that a node can refuse them.
+REMOVED = {
+    *("MCP_V8_HEAP_STORE", "MCP_V8_HEAP_MEMORY_MAX", "MCP_V8_EXECUTION_TIMEOUT", "MCP_V8_MAX_CONCURRENT_EXECUTIONS"),
+}
 CREDENTIALS = {
     *("JWT_SECRET", "JWKS_URL", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
     *("ANTHROPIC_API_KEY", "GEMINI_API_KEY", "OPENAI_API_KEY"),
@@ -39,7 +43,7 @@ def server_variables() -> set[str]:
     in_help = re.findall(r"\[env: (MCP_V8_\w+)", output(os.environ["PROGRAM"], "serve", "--help", env={}))
     assert "MCP_V8_PYTHON" in in_help, "the help has changed its format"
     cells = re.findall(r"^\| `--[^|]*\|([^|]*)\|", (ROOT / "docs/settings.md").read_text(), re.M)
-    return {*in_help, *VARIABLE.findall(" ".join(cells)), "MCP_V8_LOGIN_KEY"}
+    return {*in_help, *VARIABLE.findall(" ".join(cells)), "MCP_V8_LOGIN_KEY", *REMOVED}
 
 
 def owned_by(base: str) -> set[str]:

@@ -29,12 +29,9 @@ pub enum Error {
         /// The I/O or text decoding error.
         source: std::io::Error,
     },
-    /// `--heap-store` conflicts with another storage setting.
-    #[error("--heap-store {reason}")]
-    HeapStore {
-        /// The conflict.
-        reason: &'static str,
-    },
+    /// The environment variable of a removed setting is set.
+    #[error(transparent)]
+    Removed(#[from] crate::removed::RemovedName),
     /// The configuration file is not valid TOML, or contains an invalid value.
     #[error("the configuration file {} is not valid: {source}", path.display())]
     Parse {

@@ -18,7 +18,6 @@ impl Config {
     pub fn new(mut settings: Settings, machine: &Machine) -> Result<Self, Error> {
         let memory = settings.memory.unwrap_or_default();
         let machine = &machine.clone().with_setting(memory);
-        super::heap_store::apply(&mut settings)?;
         super::templates::allow_preloaded(&mut settings)?;
         let http = http(&settings)?;
         let run = run(&settings, machine)?;

@@ -102,8 +102,8 @@ fn flags_override_file_and_defaults() {
 }
 
 #[test]
-fn accepts_legacy_aliases() {
-    let line = "--heap-memory-max 16 --execution-timeout 12 --max-concurrent-executions 3 \
+fn applies_limits_and_http_flags() {
+    let line = "--heap-mb 16 --timeout-secs 12 --runs-max 3 \
                 --allowed-hosts a,b --allowed-origins https://c --bind-host 0.0.0.0";
     let config = Config::new(flags(line), &machine()).unwrap();
     assert_eq!(config.run.limits.heap_mb.default, 16);
@@ -112,7 +112,7 @@ fn accepts_legacy_aliases() {
     assert_eq!(config.http.allowed_hosts, ["a", "b"]);
     assert_eq!(config.http.allowed_origins, ["https://c"]);
     assert!(config.http.bind_host.is_unspecified());
-    assert_eq!(file("heap-memory-max = 16\n").unwrap().heap_mb, Some(16));
+    assert_eq!(file("heap-mb = 16\n").unwrap().heap_mb, Some(16));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! The flags of mcp-js that this server rejects, with their equivalents. `docs/mcp-js.md` has the same list.
 
+use crate::removed::RemovedName;
+
 /// Space-separated flag names, and what to do instead.
 const EQUIVALENTS: &[(&str, &str)] = &[
     ("cluster-port", "use --cluster-addr HOST:PORT"),
@@ -67,6 +69,9 @@ const EQUIVALENTS: &[(&str, &str)] = &[
 
 /// If `flag`, without its leading dashes, exists only in mcp-js, returns a message that names the equivalent.
 pub fn mcp_js_advice(flag: &str) -> Option<String> {
+    if let Some(removed) = RemovedName::flag(flag) {
+        return Some(removed.to_string());
+    }
     let (_, advice) = EQUIVALENTS
         .iter()
         .find(|(flags, _)| flags.split(' ').any(|known| known == flag))?;

@@ -65,7 +65,7 @@ macro_rules! with_run_options {
         @define $describe:ident
         { $(#[$meta:meta])* pub struct $name:ident { $($before:tt)* } $(then { $($after:tt)* })? }
         { $($option:ident [$($type:tt)*] { $($attributes:tt)* })* }
-        $($(#[$about:meta])* $limit:ident[$($alias:literal)?] $bound:tt $flags:tt)*
+        $($(#[$about:meta])* $limit:ident $bound:tt $flags:tt)*
     ) => {
         $(#[$meta])*
         pub struct $name {
@@ -78,7 +78,7 @@ macro_rules! with_run_options {
             $($($after)*)?
             $(
                 $(#[$about])*
-                #[serde(default, $(alias = $alias,)? skip_serializing_if = "Option::is_none")]
+                #[serde(default, skip_serializing_if = "Option::is_none")]
                 #[$describe(minimum = 1)]
                 pub $limit: Option<u64>,
             )*

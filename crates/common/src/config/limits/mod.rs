@@ -33,7 +33,7 @@ pub struct Bound {
 
 /// Invokes another macro with the given tokens followed by the table of limits.
 ///
-/// Each row has the request field's name and an optional alias, then the built-in default and maximum, then the
+/// Each row has the request field's name, then the built-in default and maximum, then the
 /// operator's settings: the flag, its two `Settings` fields, the number of request units per flag unit, the minimum,
 /// the maximum and the unit.
 #[doc(hidden)]
@@ -43,31 +43,31 @@ macro_rules! limits {
         $make! {
             $given
             /// Wall-clock time limit of the run, in milliseconds.
-            timeout_ms[] (30_000, 300_000) {
+            timeout_ms (30_000, 300_000) {
                 "timeout-secs" timeout_secs timeout_secs_max 1000, 1, 86_400, "seconds"
             }
-            /// JavaScript heap limit, in MiB. `heap_memory_max_mb` is accepted as an alias.
-            heap_mb["heap_memory_max_mb"] (256, 512) {
+            /// JavaScript heap limit, in MiB.
+            heap_mb (256, 512) {
                 "heap-mb" heap_mb heap_mb_max 1, 8, 4096, "MiB"
             }
             /// Limit on the total size of all ArrayBuffers, in MiB.
-            array_buffer_mb[] (256, 512) {
+            array_buffer_mb (256, 512) {
                 "array-buffer-mb" array_buffer_mb array_buffer_mb_max 1, 1, 4096, "MiB"
             }
             /// Limit on the private memory of the process, in MiB.
-            memory_mb[] (256, 1024) {
+            memory_mb (256, 1024) {
                 "memory-mb" memory_mb memory_mb_max 1, 16, 16_384, "MiB"
             }
             /// JavaScript call stack limit, in KiB.
-            stack_kb[] (984, 8192) {
+            stack_kb (984, 8192) {
                 "stack-kb" stack_kb stack_kb_max 1, 64, 65_536, "KiB"
             }
             /// Result size limit, in bytes. It applies to the JSON and text forms separately.
-            result_bytes[] (1 << 20, 16 << 20) {
+            result_bytes (1 << 20, 16 << 20) {
                 "result-bytes" result_bytes result_bytes_max 1, 1 << 10, super::load::FRAME_PART_MAX, "bytes"
             }
             /// Limit on the retained console output, in bytes.
-            output_bytes[] (1 << 20, 16 << 20) {
+            output_bytes (1 << 20, 16 << 20) {
                 "output-bytes" output_bytes output_bytes_max 1, 1 << 10, 1 << 30, "bytes"
             }
         }
@@ -77,7 +77,7 @@ macro_rules! limits {
 macro_rules! define {
     (
         {}
-        $($(#[$about:meta])* $limit:ident[$($alias:literal)?] ($default:expr, $max:expr) {
+        $($(#[$about:meta])* $limit:ident ($default:expr, $max:expr) {
             $flag:literal $setting:ident $setting_max:ident $factor:expr, $least:expr, $most:expr, $unit:literal
         })*
     ) => {

@@ -130,7 +130,6 @@ mod tests {
     fn quoted_values_match_flags_and_native_types() {
         for (key, text, native) in [
             ("timeout-secs", "5", "5"),
-            ("execution-timeout", "5", "5"),
             ("http-port", "8080", "8080"),
             ("runs-max", "3", "3"),
             ("net-redirects-max", "0", "0"),

@@ -11,7 +11,7 @@ use crate::config::commands::CommandsTable;
 use crate::config::net::tables::{NetTable, SecretTable};
 use crate::config::tools::ToolsTable;
 use crate::config::tools::entry::ServerEntry;
-use crate::config::{AuthMethod, HeapStore, LogFormat, S3Durability, SandboxMode};
+use crate::config::{AuthMethod, LogFormat, S3Durability, SandboxMode};
 
 /// Generates the `Settings` struct and `Settings::or`, which must cover every field.
 macro_rules! settings {
@@ -239,12 +239,8 @@ settings! {
     /// Store this node's data in this directory [default: mcp-v8 in the user's data directory]
     ///
     /// Over stdio, each working directory has its own default. Clients that name the same directory share their data.
-    #[arg(long, value_name = "PATH", alias = "heap-dir", help_heading = "Cluster")]
-    #[serde(alias = "heap-dir")]
+    #[arg(long, value_name = "PATH", help_heading = "Cluster")]
     directory_path: PathBuf,
-    /// Select the storage as in mcp-js: none means --stateless, dir is the data directory, and s3 requires --s3-bucket
-    #[arg(long, value_enum, value_name = "STORE", help_heading = "Cluster", hide_possible_values = true)]
-    heap_store: HeapStore,
     /// Set this node's name in the cluster; it must not change for the lifetime of the data directory
     #[arg(long, value_name = "NAME", help_heading = "Cluster")]
     node_id: String,
@@ -421,8 +417,7 @@ settings! {
     /// The default is the available memory (the smallest of the cgroup limits and the machine's memory), minus a
     /// reserve for the node, divided by --memory-mb, and at most 32 per CPU. A value that does not fit in memory is
     /// rejected at startup.
-    #[arg(long, value_name = "N", alias = "max-concurrent-executions", help_heading = "Executions")]
-    #[serde(alias = "max-concurrent-executions")]
+    #[arg(long, value_name = "N", help_heading = "Executions")]
     runs_max: usize,
     /// Keep this many worker processes forked ahead of requests [default: 4 per CPU, at most --runs-max]
     #[arg(long, value_name = "N", help_heading = "Executions")]
@@ -452,15 +447,13 @@ settings! {
     kept_bytes_max: u64,
 
     /// Limit the wall-clock time of a run, in seconds [default: 30]
-    #[arg(long, value_name = "SECONDS", alias = "execution-timeout", help_heading = "Run limits")]
-    #[serde(alias = "execution-timeout")]
+    #[arg(long, value_name = "SECONDS", help_heading = "Run limits")]
     timeout_secs: u64,
     /// Maximum timeout that a request may set, in seconds [default: 300]
     #[arg(long, value_name = "SECONDS", help_heading = "Run limits")]
     timeout_secs_max: u64,
     /// Limit the JavaScript heap of a run, in MiB; the default is capped at --memory-mb [default: 256]
-    #[arg(long, value_name = "MIB", alias = "heap-memory-max", help_heading = "Run limits")]
-    #[serde(alias = "heap-memory-max")]
+    #[arg(long, value_name = "MIB", help_heading = "Run limits")]
     heap_mb: u64,
     /// Maximum heap limit that a request may set, in MiB [default: 512]
     #[arg(long, value_name = "MIB", help_heading = "Run limits")]

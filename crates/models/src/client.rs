@@ -37,7 +37,7 @@ const RESERVED_FIELDS: [&str; 6] = ["contents", "input", "messages", "model", "s
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// A provider's table has an invalid address.
-    #[error("`base_url` in [models.{provider}] is not valid: {expected}")]
+    #[error("`base-url` in [models.{provider}] is not valid: {expected}")]
     BaseUrl {
         /// The table's name.
         provider: &'static str,
@@ -135,7 +135,7 @@ impl Models {
             .filter(|it| it.default_model.is_some())
         {
             let name = models.look_up(provider.protocol.prefix());
-            name.map_err(invalid("`default_model` in [models]"))?;
+            name.map_err(invalid("`default-model` in [models]"))?;
         }
         if let Some(name) = &models.default_model {
             models.look_up(name).map_err(invalid("--default-model"))?;

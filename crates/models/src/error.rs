@@ -85,7 +85,7 @@ pub enum ModelError {
         message: String,
     },
     /// The call exceeded its total time limit.
-    #[error("the model call took more than {limit_secs} s: raise `call_secs` in [models]")]
+    #[error("the model call took more than {limit_secs} s: raise `call-secs` in [models]")]
     TimedOut {
         /// The limit.
         limit_secs: u64,

@@ -126,7 +126,7 @@ impl Provider {
             has_custom_url: table.base_url.is_some() || url_from_environment.is_some(),
             key: key_variable.and_then(variable).map(SecretText::from),
             key_variable: key_variable
-                .unwrap_or("the variable named by `key_env` in [models.chat]")
+                .unwrap_or("the variable named by `key-env` in [models.chat]")
                 .to_owned(),
             default_model: table
                 .default_model

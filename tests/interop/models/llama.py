@@ -108,7 +108,7 @@ def main():
         files = ["config.json", "tokenizer.json", "tokenizer_config.json", "model.safetensors"]
         convert(Path(snapshot_download(REPOSITORY, allow_patterns=files, local_dir=DIRECTORY / "source")), DIRECTORY / "partial.gguf")
         (DIRECTORY / "partial.gguf").rename(model)
-    config = "".join(f'[models.options."{name}"]\noutput_tokens = 16\nthinking = false\n' for name in MODELS)
+    config = "".join(f'[models.options."{name}"]\noutput-tokens = 16\nthinking = false\n' for name in MODELS)
     with llama_server(model) as llama:
         variables = {"OPENAI_BASE_URL": f"{llama}/v1", "OPENAI_API_KEY": "none", "ANTHROPIC_BASE_URL": llama, "ANTHROPIC_API_KEY": "none"}
         with configured_node(program, variables, config) as node:

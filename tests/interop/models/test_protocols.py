@@ -76,7 +76,7 @@ def test_agents_and_sdks_agree_on_each_protocol() -> None:
             use_sdk(stand_in)
         variables = dict.fromkeys(("ANTHROPIC_API_KEY", "GEMINI_API_KEY", "OPENAI_API_KEY"), sdks.KEY)
         variables |= {"ANTHROPIC_BASE_URL": stand_in, "GOOGLE_GEMINI_BASE_URL": stand_in, "OPENAI_BASE_URL": f"{stand_in}/v1"}
-        config = "".join(f'[models.options."{name}"]\neffort = "low"\noutput_tokens = 4000\nvision = true\n' for name in MODELS.values())
+        config = "".join(f'[models.options."{name}"]\neffort = "low"\noutput-tokens = 4000\nvision = true\n' for name in MODELS.values())
         with configured_node(program, variables, config) as node:
             (node.directory / "projects/shop").mkdir()
             for name, text in {"cart.js": SOURCE, "cart.test.js": TEST, "package.json": '{"type": "module"}'}.items():

@@ -12,16 +12,14 @@ use super::{SecretText, Settings};
 
 /// The language models that agents use. `None` selects the default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct ModelsConfig {
     /// The model for requests that name none, from `--default-model`.
     #[serde(skip)]
     pub default_model: Option<String>,
     /// Maximum time for which a provider may send nothing. Default: 300.
-    #[serde(alias = "silence-secs")]
     pub silence_secs: Option<NonZeroU32>,
     /// Maximum duration of a call, including its retries. Default: 3600.
-    #[serde(alias = "call-secs")]
     pub call_secs: Option<NonZeroU32>,
     /// Maximum retries of a call after transient failures. Default: 6.
     pub retries: Option<u8>,
@@ -39,16 +37,13 @@ pub struct ModelsConfig {
 
 /// A `[models.PROVIDER]` table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct ProviderConfig {
     /// The API's address. It overrides the provider's environment variable.
-    #[serde(alias = "base-url")]
     pub base_url: Option<String>,
     /// The environment variable that holds the key.
-    #[serde(alias = "key-env")]
     pub key_env: Option<String>,
     /// The id of the provider's default model, without a prefix.
-    #[serde(alias = "default-model")]
     pub default_model: Option<String>,
     /// Additional headers of every request, such as `anthropic-workspace-id`.
     pub headers: BTreeMap<String, SecretText>,
@@ -56,13 +51,11 @@ pub struct ProviderConfig {
 
 /// The settings of one model.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct ModelOptions {
     /// The size of the context window. Default: 200000; for `chat/`, 32768.
-    #[serde(alias = "context-tokens")]
     pub context_tokens: Option<NonZeroU32>,
     /// Maximum output of one call. Default: a quarter of the window, at most 32000.
-    #[serde(alias = "output-tokens")]
     pub output_tokens: Option<NonZeroU32>,
     /// Whether requests ask for thinking. Default: true, except for older models that reject it.
     pub thinking: Option<bool>,
@@ -71,10 +64,8 @@ pub struct ModelOptions {
     /// The reasoning effort, in the provider's terms.
     pub effort: Option<String>,
     /// Whether Anthropic streams a tool's arguments without buffering them. Default: true, unless the address is set.
-    #[serde(alias = "stream-tool-input")]
     pub stream_tool_input: Option<bool>,
     /// Additional fields of every request, in the provider's terms. Tables are merged.
-    #[serde(alias = "extra-body")]
     pub extra_body: serde_json::Map<String, serde_json::Value>,
     /// The prices, without which no cost is reported.
     pub prices: Option<Prices>,
@@ -82,7 +73,7 @@ pub struct ModelOptions {
 
 /// A model's prices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Prices {
     /// US dollars per million tokens of uncached input. Required.
     #[schemars(with = "f64")]
@@ -91,11 +82,9 @@ pub struct Prices {
     #[schemars(with = "f64")]
     pub output: Price,
     /// The price of input that is read from the cache. Default: `input`.
-    #[serde(alias = "cache-read")]
     #[schemars(with = "Option<f64>")]
     pub cache_read: Option<Price>,
     /// The price of input that is written to the cache. Default: `input`.
-    #[serde(alias = "cache-write")]
     #[schemars(with = "Option<f64>")]
     pub cache_write: Option<Price>,
 }
@@ -148,7 +137,7 @@ mod tests {
         let prices = config.options["chat/a"].prices.unwrap();
         assert_eq!(prices.input.cost_usd(2_000_000), 6.0);
         for bad in [
-            "silence_secs = 0",
+            "silence-secs = 0",
             "anthropic = { key = 'k' }",
             "options.a.prices = { input = 1 }",
             "options.a.prices = { input = -1, output = 1 }",

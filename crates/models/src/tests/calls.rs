@@ -277,8 +277,8 @@ async fn limits_silence_and_total_time() {
     server
         .script(json!([{"text": "never", "hold": true}]))
         .await;
-    let silence = models_at(&server.url, KEY, json!({"silence_secs": 1, "retries": 0}));
-    let total = models_at(&server.url, KEY, json!({"call_secs": 1}));
+    let silence = models_at(&server.url, KEY, json!({"silence-secs": 1, "retries": 0}));
+    let total = models_at(&server.url, KEY, json!({"call-secs": 1}));
     let messages = [user("go")];
     let ((silent, _), (slow, _)) = tokio::join!(
         call(&silence, NAMES[0], &messages),

@@ -17,7 +17,7 @@ fn resolves_names() {
     let models = models_at(
         "http://127.0.0.1:1",
         KEY,
-        json!({"gemini": {"default_model": "g"}}),
+        json!({"gemini": {"default-model": "g"}}),
     );
     for (name, full) in [
         ("claude-opus-5-6", Some("anthropic/claude-opus-5-6")),
@@ -63,12 +63,12 @@ fn names_what_is_missing() {
         assert!(outcome.contains(expected), "{outcome}");
     }
     assert_eq!(
-        resolve(json!({"chat": {"default_model": "a"}}), &local, None),
+        resolve(json!({"chat": {"default-model": "a"}}), &local, None),
         "chat/a"
     );
     for config in [
-        json!({"chat": {"base_url": "http://user:password@127.0.0.1"}}),
-        json!({"gemini": {"default_model": "a/b"}}),
+        json!({"chat": {"base-url": "http://user:password@127.0.0.1"}}),
+        json!({"gemini": {"default-model": "a/b"}}),
         json!({"options": {"llama": {}}}),
     ] {
         assert!(try_models(config, &[]).is_err());
@@ -89,9 +89,9 @@ fn a_compatible_server_gets_only_its_own_key() {
         header.map(|(_, value)| value.to_str().unwrap().to_owned())
     };
     let base_url = "http://127.0.0.1:1/v1";
-    assert_eq!(header(json!({"base_url": base_url})), None);
+    assert_eq!(header(json!({"base-url": base_url})), None);
     assert_eq!(
-        header(json!({"base_url": base_url, "key_env": "OTHER_KEY"})).unwrap(),
+        header(json!({"base-url": base_url, "key-env": "OTHER_KEY"})).unwrap(),
         "Bearer other"
     );
 }
@@ -99,7 +99,7 @@ fn a_compatible_server_gets_only_its_own_key() {
 #[test]
 fn applies_options_under_any_spelling_of_the_name() {
     let options =
-        json!({"context_tokens": 8000, "prices": {"input": 2, "output": 10, "cache_read": 0.5}});
+        json!({"context-tokens": 8000, "prices": {"input": 2, "output": 10, "cache-read": 0.5}});
     let models = models_at(
         "http://127.0.0.1:1",
         KEY,

@@ -219,8 +219,8 @@ fn classifies_errors_by_their_cause() {
 #[test]
 fn adapts_requests_to_the_model() {
     let config = json!({"options": {
-        "chat/o3": {"output_tokens": 9},
-        "chat/gpt-oss:20b": {"output_tokens": 9, "extra_body": {"seed": 1, "stream_options": {"a": 2}}},
+        "chat/o3": {"output-tokens": 9},
+        "chat/gpt-oss:20b": {"output-tokens": 9, "extra-body": {"seed": 1, "stream_options": {"a": 2}}},
     }});
     let models = models_at("http://127.0.0.1:1", KEY, config);
     let call = chat(&[json!({"tool_calls": [{"id": "c", "function": {"name": "f"}}]})]);
@@ -251,7 +251,7 @@ fn adapts_requests_to_the_model() {
     assert!(body(&models, "claude", &messages)["tools"][0]["eager_input_streaming"].is_null());
     assert!(
         try_models(
-            json!({"options": {"chat/m": {"extra_body": {"stream": false}}}}),
+            json!({"options": {"chat/m": {"extra-body": {"stream": false}}}}),
             &[]
         )
         .is_err()

@@ -160,7 +160,7 @@ pub enum NetError {
         name: String,
     },
     /// A secret has no source, or more than one.
-    #[error("{table} needs one of `from_env`, `from_file` and `value`")]
+    #[error("{table} needs one of `from-env`, `from-file` and `value`")]
     SecretSource {
         /// The table.
         table: String,
@@ -173,18 +173,18 @@ pub enum NetError {
         /// The table.
         table: String,
     },
-    /// Only one of `sign` and `key_id` is set.
+    /// Only one of `sign` and `key-id` is set.
     #[error(
-        "{table}: `sign = \"aws4\"` and `key_id = \"AWS_ACCESS_KEY_ID\"` must be set together; `key_id` names the \
+        "{table}: `sign = \"aws4\"` and `key-id = \"AWS_ACCESS_KEY_ID\"` must be set together; `key-id` names the \
          secret that holds the access key id"
     )]
     SignNeeds {
         /// The table.
         table: String,
     },
-    /// `key_id` does not name a configured secret.
+    /// `key-id` does not name a configured secret.
     #[error(
-        "`key_id` of {table} does not name a secret: add a table such as [secrets.AWS_ACCESS_KEY_ID] and use its name"
+        "`key-id` of {table} does not name a secret: add a table such as [secrets.AWS_ACCESS_KEY_ID] and use its name"
     )]
     KeyId {
         /// The table.

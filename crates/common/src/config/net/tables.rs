@@ -51,13 +51,11 @@ pub struct NetTable {
 
 /// A `[secrets.NAME]` table, which defines a secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct SecretTable {
     /// The environment variable that holds the value.
-    #[serde(alias = "from-env")]
     from_env: Option<String>,
     /// The file that holds the value.
-    #[serde(alias = "from-file")]
     from_file: Option<PathBuf>,
     /// The value itself. Set exactly one of `from-env`, `from-file` and `value`.
     value: Option<SecretText>,
@@ -72,7 +70,6 @@ pub struct SecretTable {
     #[schemars(with = "Option<String>")]
     sign: Option<Signature>,
     /// With `sign = "aws4"`, the name of the secret that holds the access key id.
-    #[serde(alias = "key-id")]
     key_id: Option<String>,
     /// Whether the value is a `postgres`, `mysql`, `redis` or `rediss` URL, with which the node logs in for the code.
     /// A `tcp://` entry must allow its host.

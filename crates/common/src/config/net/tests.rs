@@ -101,17 +101,17 @@ fn combines_allow_list_and_tables() {
 fn parses_secret_tables() {
     let config = read(
         "[secrets.GITHUB_TOKEN]\n\
-         from_env = \"TOKEN\"\n\
+         from-env = \"TOKEN\"\n\
          hosts = [\"api.github.com\"]\n\
          in = [\"query\", \"body\"]\n\
          [secrets.AWS_ACCESS_KEY_ID]\n\
          value = \"id\"\n\
          hosts = [\"*.amazonaws.com\"]\n\
          [secrets.AWS_SECRET_ACCESS_KEY]\n\
-         from_file = \"/run/secrets/aws\"\n\
+         from-file = \"/run/secrets/aws\"\n\
          hosts = [\"*.amazonaws.com\"]\n\
          sign = \"aws4\"\n\
-         key_id = \"AWS_ACCESS_KEY_ID\"\n",
+         key-id = \"AWS_ACCESS_KEY_ID\"\n",
     )
     .expect("valid settings");
     let [id, key, token] = config.secrets.as_slice() else {
@@ -167,10 +167,10 @@ fn errors_name_location_and_remedy() {
         ),
         (
             "[secrets.A]\nhosts = [\"a.test\"]",
-            "[secrets.A] needs one of `from_env`",
+            "[secrets.A] needs one of `from-env`",
         ),
         (
-            "[secrets.A]\nvalue = \"x\"\nfrom_env = \"A\"\nhosts = [\"a.test\"]",
+            "[secrets.A]\nvalue = \"x\"\nfrom-env = \"A\"\nhosts = [\"a.test\"]",
             "needs one of",
         ),
         ("[secrets.A]\nvalue = \"x\"", "[secrets.A] names no host"),
@@ -191,12 +191,12 @@ fn errors_name_location_and_remedy() {
             "must be set together",
         ),
         (
-            "[secrets.A]\nvalue = \"x\"\nhosts = [\"a.test\"]\nkey_id = \"A\"",
+            "[secrets.A]\nvalue = \"x\"\nhosts = [\"a.test\"]\nkey-id = \"A\"",
             "must be set together",
         ),
         (
-            "[secrets.A]\nvalue = \"x\"\nhosts = [\"a.test\"]\nsign = \"aws4\"\nkey_id = \"AKIA\"",
-            "`key_id` of [secrets.A] does not name a secret",
+            "[secrets.A]\nvalue = \"x\"\nhosts = [\"a.test\"]\nsign = \"aws4\"\nkey-id = \"AKIA\"",
+            "`key-id` of [secrets.A] does not name a secret",
         ),
         (
             "[net.a]\nhosts = [\"tcp://a.test:1\"]\nmethods = [\"GET\"]",
@@ -243,7 +243,7 @@ fn errors_and_debug_output_omit_secrets() {
         "secrets.A = \"hunter2\"",
         "[secrets.A]\nvalue = \"hunter2\" x",
         "[secrets.A]\nvalue = \"hunter2\"\nvalue = \"hunter2\"",
-        "[secrets.A]\nvalue = \"x\"\nhosts = [\"a.test\"]\nsign = \"aws4\"\nkey_id = \"hunter2\"",
+        "[secrets.A]\nvalue = \"x\"\nhosts = [\"a.test\"]\nsign = \"aws4\"\nkey-id = \"hunter2\"",
         "[secrets.A]\nlogin = true\nfrom-env = \"postgres://a:hunter2@db/\"",
         "[secrets.A]\nlogin = true\nfrom-file = \"postgres://a:hunter2@db/\"",
         "cluster-secret = \"hunter2\" x",

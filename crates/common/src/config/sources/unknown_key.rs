@@ -80,6 +80,8 @@ mod tests {
             ("[secret.A]", "secrets"),
             ("[net.a]\nmethod = []", "methods"),
             ("[net.a]\nidempotency = { heder = \"K\" }", "header"),
+            ("[models.chat]\nbase_url = 'x'", "base-url"),
+            ("[secrets.A]\nfrom_env = 'A'", "from-env"),
             ("[quotas.ada]\ncpu_secs = 1", "cpu-secs"),
         ] {
             let message = message(text);

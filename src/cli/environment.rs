@@ -1,4 +1,4 @@
-//! Maps every server flag to an environment variable: `--http-port` is `MCP_V8_HTTP_PORT`.
+//! Maps every server setting to an environment variable: `--http-port` is `MCP_V8_HTTP_PORT`.
 
 use std::collections::BTreeSet;
 use std::env;
@@ -16,6 +16,8 @@ const ALIASES: [(&str, &str); 5] = [
     ("jwt-secret", "JWT_SECRET"),
     ("jwks-url", "JWKS_URL"),
 ];
+/// The flags that select an action instead of a setting, and so have no variable.
+const ACTIONS: [&str; 3] = ["help", "print-openapi", "version"];
 /// The variable with the API key or token that client commands send to the server.
 pub const TOKEN: &str = "MCP_V8_TOKEN";
 /// The variable with the owner on whose resources an admin's command acts.
@@ -114,6 +116,9 @@ fn variable(flag: &str) -> String {
 
 /// The environment variables for a server flag, in order of precedence.
 pub fn variables(flag: &str) -> Vec<String> {
+    if ACTIONS.contains(&flag) {
+        return Vec::new();
+    }
     let others = ALIASES.iter().filter(|(of, _)| *of == flag);
     let others = others.map(|(_, name)| (*name).to_owned());
     std::iter::once(variable(flag)).chain(others).collect()
@@ -124,9 +129,6 @@ pub fn with_variable(arg: Arg) -> Arg {
     let Some(flag) = arg.get_long().map(str::to_owned) else {
         return arg;
     };
-    if flag == "help" || flag == "version" {
-        return arg;
-    }
     let names = variables(&flag);
     let set = names.iter().find(|name| is_set(name));
     match set.or(names.first()) {
@@ -168,7 +170,7 @@ mod tests {
         let serve = command.find_subcommand("serve").unwrap();
         for arg in command.get_arguments().chain(serve.get_arguments()) {
             let Some(flag) = arg.get_long() else { continue };
-            if flag == "help" || flag == "version" || flag == "http-port" {
+            if ACTIONS.contains(&flag) || flag == "http-port" {
                 continue;
             }
             let name = arg

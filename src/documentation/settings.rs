@@ -111,10 +111,11 @@ fn setting(arg: &Arg) -> String {
     let value = arg
         .get_value_names()
         .map(|names| format!(" {}", names.join(" ")));
-    let variables = cli::variables(flag);
+    let variables = cli::variables(flag).into_iter();
+    let variables: Vec<_> = variables.map(|name| format!("`{name}`")).collect();
     row(&[
         &format!("`--{flag}{}`", value.unwrap_or_default()),
-        &format!("`{}`", variables.join("`, `")),
+        &variables.join(", "),
         &default,
         &meaning,
     ])

@@ -85,3 +85,11 @@ async fn settings_stop_the_node_as_flags_variables_and_keys() {
         }
     }
 }
+
+#[tokio::test]
+async fn only_the_flag_prints_the_openapi_document() {
+    let variable = "MCP_V8_PRINT_OPENAPI";
+    let output = run(program().env(variable, "true")).await;
+    assert_eq!((output.code, output.out.as_str()), (Some(2), ""));
+    assert_advice(&output.err, variable, "--print-openapi");
+}

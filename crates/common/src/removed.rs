@@ -6,6 +6,8 @@
 enum Kind {
     /// As a flag, its variable and its key in the configuration file.
     Setting,
+    /// As the variable of a flag that still exists.
+    Variable,
     /// In the bodies, queries and tool calls that accept the given field.
     FieldBeside(&'static str),
 }
@@ -27,6 +29,7 @@ const REMOVED: &[(&str, Kind, &str)] = &[
     ("heap-memory-max", Kind::Setting, "use --heap-mb or MCP_V8_HEAP_MB"),
     ("execution-timeout", Kind::Setting, "use --timeout-secs or MCP_V8_TIMEOUT_SECS"),
     ("max-concurrent-executions", Kind::Setting, "use --runs-max or MCP_V8_RUNS_MAX"),
+    ("print-openapi", Kind::Variable, "unset it, and pass the flag --print-openapi"),
     ("heap_memory_max_mb", Kind::FieldBeside("heap_mb"), "use `heap_mb`"),
     ("execution_timeout_secs", Kind::FieldBeside("timeout_ms"), "use `timeout_ms`, which is in milliseconds"),
     (
@@ -58,7 +61,7 @@ impl RemovedName {
     pub fn variable(name: &str) -> Option<Self> {
         let suffix = name.strip_prefix("MCP_V8_")?;
         Self::find(name, |removed, kind| {
-            removed.to_uppercase().replace('-', "_") == suffix && matches!(kind, Kind::Setting)
+            removed.to_uppercase().replace('-', "_") == suffix && matches!(kind, Kind::Setting | Kind::Variable)
         })
     }
 

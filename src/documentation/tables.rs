@@ -44,9 +44,7 @@ fn every_top_level_key_is_a_flag_or_a_documented_table() {
     let keys: Vec<_> = message.split('`').skip(3).step_by(2).collect();
     assert!(keys.contains(&"agents"), "{message}");
     for key in keys {
-        let is_flag = serve.get_arguments().any(|arg| {
-            arg.get_long() == Some(key) || arg.get_all_aliases().unwrap_or_default().contains(&key)
-        });
+        let is_flag = serve.get_arguments().any(|arg| arg.get_long() == Some(key));
         assert!(
             is_flag || tables.get(key).is_some(),
             "add [{key}] to `table_schemas`"

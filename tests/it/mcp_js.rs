@@ -23,9 +23,7 @@ async fn common_flags_and_request_values_are_accepted() {
         "@all"
     );
 
-    let (_, execution) = node
-        .exec(json!({"code": "console.log(1)"}))
-        .await;
+    let (_, execution) = node.exec(json!({"code": "console.log(1)"})).await;
     let id = execution["execution_id"].as_str().expect("an execution");
     let page = node
         .get(&format!("/api/executions/{id}/output?line_offset=0"))

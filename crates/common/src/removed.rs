@@ -26,12 +26,36 @@ const REMOVED: &[(&str, Kind, &str)] = &[
         Kind::Setting,
         "set --directory-path or MCP_V8_DIRECTORY_PATH to the same directory instead",
     ),
-    ("heap-memory-max", Kind::Setting, "use --heap-mb or MCP_V8_HEAP_MB"),
-    ("execution-timeout", Kind::Setting, "use --timeout-secs or MCP_V8_TIMEOUT_SECS"),
-    ("max-concurrent-executions", Kind::Setting, "use --runs-max or MCP_V8_RUNS_MAX"),
-    ("print-openapi", Kind::Variable, "unset it, and pass the flag --print-openapi"),
-    ("heap_memory_max_mb", Kind::FieldBeside("heap_mb"), "use `heap_mb`"),
-    ("execution_timeout_secs", Kind::FieldBeside("timeout_ms"), "use `timeout_ms`, which is in milliseconds"),
+    (
+        "heap-memory-max",
+        Kind::Setting,
+        "use --heap-mb or MCP_V8_HEAP_MB",
+    ),
+    (
+        "execution-timeout",
+        Kind::Setting,
+        "use --timeout-secs or MCP_V8_TIMEOUT_SECS",
+    ),
+    (
+        "max-concurrent-executions",
+        Kind::Setting,
+        "use --runs-max or MCP_V8_RUNS_MAX",
+    ),
+    (
+        "print-openapi",
+        Kind::Variable,
+        "unset it, and pass the flag --print-openapi",
+    ),
+    (
+        "heap_memory_max_mb",
+        Kind::FieldBeside("heap_mb"),
+        "use `heap_mb`",
+    ),
+    (
+        "execution_timeout_secs",
+        Kind::FieldBeside("timeout_ms"),
+        "use `timeout_ms`, which is in milliseconds",
+    ),
     (
         "tags",
         Kind::FieldBeside("code"),
@@ -61,7 +85,8 @@ impl RemovedName {
     pub fn variable(name: &str) -> Option<Self> {
         let suffix = name.strip_prefix("MCP_V8_")?;
         Self::find(name, |removed, kind| {
-            removed.to_uppercase().replace('-', "_") == suffix && matches!(kind, Kind::Setting | Kind::Variable)
+            removed.to_uppercase().replace('-', "_") == suffix
+                && matches!(kind, Kind::Setting | Kind::Variable)
         })
     }
 

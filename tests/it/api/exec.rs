@@ -102,9 +102,7 @@ async fn failing_script_returns_200() {
     );
 
     let code = "const a = []; for (;;) a.push(new Array(1000).fill(a.length + 0.5))";
-    let reply = server
-        .exec_ok(json!({"code": code, "heap_mb": 16}))
-        .await;
+    let reply = server.exec_ok(json!({"code": code, "heap_mb": 16})).await;
     assert_eq!(reply["status"], "out_of_memory");
     assert_eq!(reply["error"]["code"], "heap_limit");
 }

@@ -83,15 +83,15 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     };
     let services = &node.services;
     let credentials = services.cluster.peers().credentials().clone();
-    let certificates = erased::spawn(certificates::watch_certificates(
-        credentials,
-        certificate.clone(),
-        certificate_reloads,
-    ));
-    let secrets = erased::spawn(secrets::reload_on_sighup(
-        services.egress.clone(),
-        secret_reloads,
-    ));
+    let reloads = services.cluster.jobs().new_group();
+    reloads.spawn(
+        "certificate reloads",
+        certificates::watch_certificates(credentials, certificate.clone(), certificate_reloads),
+    );
+    reloads.spawn(
+        "secret reloads",
+        secrets::reload_on_sighup(services.egress.clone(), secret_reloads),
+    );
     let mut follow = erased::spawn(cluster::track_readiness(services.clone()));
     if services.config.cluster.is_single_node() {
         // A single node depends on no peers, so wait briefly and be ready for the first request.
@@ -142,8 +142,7 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
         }
     };
     follow.abort();
-    certificates.abort();
-    secrets.abort();
+    reloads.stop().await;
     let stop_delay = services.config.stop_delay;
     if failed.is_none() && client.is_none() && !stop_delay.is_zero() {
         // Report not ready first, so that load balancers notice, while still accepting requests they already sent.

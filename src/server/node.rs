@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ::cluster::node::Cluster;
-use agents::ProjectRecovery;
 use anyhow::Context as _;
 use base::erased::spawn_blocking;
+use base::jobs::Jobs;
 use base::tls::HttpCertificate;
 use commands::Sandbox;
 use commands::checkout::delete_leftovers;
@@ -16,18 +16,16 @@ use egress::Egress;
 use python::PythonSetup;
 use runs::metrics;
 use runs::run::CommandSetup;
-use runs::templates::Preloader;
+use runs::templates::start_preload;
 use service::Services;
 use service::chats::ChatMover;
-use service::erasure::{Cleaner, Coordinator};
-use service::migration::EngineSweeper;
+use service::erasure::{start_cleaner, start_coordinator};
+use service::migration::start_engine_sweep;
 use stored_data::archive::Archive;
-use stored_data::backup::Schedule;
+use stored_data::backup::start_schedule;
 use stored_data::history_packs::Packer;
 use supervisor::{Engine, Options, Workers, kernel};
 use tasks::Runner;
-use tasks::webhook::Dispatcher;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::data_directory::DataDirectory;
 use super::stop::ShutdownSignal;
@@ -38,16 +36,8 @@ use crate::grpc;
 pub(super) struct Node {
     pub services: Services,
     archive: Option<Archive>,
-    schedule: Option<Schedule>,
-    webhooks: [Option<Dispatcher>; 2],
-    preloader: Option<Preloader>,
-    python_setup: AbortOnDropHandle<()>,
-    directory_sweeper: AbortOnDropHandle<()>,
-    project_recovery: ProjectRecovery,
-    engine_sweeper: Option<EngineSweeper>,
-    packer: Packer,
-    erasure_coordinator: Coordinator,
-    cleaner: Cleaner,
+    /// The loops that use the services, and so stop before them.
+    jobs: Jobs,
     pub chat_mover: ChatMover,
     /// The task runner. Close it before the connections, so that callers still receive their tasks' results.
     pub runner: Runner,
@@ -113,46 +103,14 @@ impl Node {
         metrics::register(|registry| services.egress.metrics().register(registry))?;
         metrics::register(|registry| services.mcp_servers.metrics().register(registry))?;
         metrics::register(|registry| services.agents.models().register_metrics(registry))?;
-        let webhooks = [
-            services
-                .approvals
-                .start_webhook(&services.egress, &services.webhook_failures)
-                .context("can't use the webhook in [tools]")?,
-            services
-                .agents
-                .start_webhook(&services.egress, &services.webhook_failures)
-                .context("can't use the webhook in [agents]")?,
-        ];
-        let history = services.config.sessions.history;
-        let packer = Packer::start(services.cluster.clone(), services.blobs.clone(), history);
-        metrics::register(|registry| packer.register_metrics(registry))?;
         metrics::register(|registry| services.blobs.register_metrics(registry))?;
         metrics::register(|registry| services.backups.register_metrics(registry))?;
-        let cleaner = Cleaner::start(
-            services.cluster.clone(),
-            services.blobs.clone(),
-            services.cache_eraser(),
-            &packer,
-            archive.as_ref(),
-        );
-        let keep = services.config.backup.clone();
+        let jobs = services.cluster.jobs().new_group();
+        start_jobs(&jobs, &services, archive.as_ref())?;
         let node = Self {
             archive,
-            schedule: keep.map(|keep| Schedule::start(services.backups.clone(), keep)),
-            webhooks,
-            erasure_coordinator: Coordinator::start(services.cluster.clone()),
-            packer,
-            cleaner,
-            project_recovery: ProjectRecovery::start(services.agents.clone()),
-            chat_mover: ChatMover::start(&services),
-            engine_sweeper: EngineSweeper::start(&services),
-            preloader: Preloader::start(
-                services.templates.clone(),
-                services.ready.clone(),
-                services.config.sessions.templates.preload.clone(),
-            ),
-            python_setup: start_python(&services),
-            directory_sweeper: services.tools.start_sweeper(services.cluster.clone()),
+            chat_mover: ChatMover::start(&jobs, &services),
+            jobs,
             runner: Runner::start(&services.tasks, Arc::new(services.agents.clone())),
             services,
         };
@@ -167,22 +125,10 @@ impl Node {
 
     /// Stops the remaining components, each before the components that it depends on.
     pub async fn stop(self) {
-        drop(self.webhooks);
-        drop(self.cleaner);
-        drop(self.packer);
-        drop(self.erasure_coordinator);
-        drop(self.preloader);
-        drop(self.python_setup);
-        drop(self.directory_sweeper);
-        drop(self.project_recovery);
-        drop(self.engine_sweeper);
-        drop(self.chat_mover);
+        self.jobs.stop().await;
         let services = self.services;
         if let Some(sessions) = services.sessions {
             sessions.close().await;
-        }
-        if let Some(schedule) = self.schedule {
-            schedule.close().await;
         }
         services.mcp_servers.close().await;
         if services.kept_in.is_some() || self.archive.is_some() {
@@ -228,25 +174,63 @@ async fn prepare_commands(
     Ok(None)
 }
 
-fn start_python(services: &Services) -> AbortOnDropHandle<()> {
+fn start_jobs(jobs: &Jobs, services: &Services, archive: Option<&Archive>) -> anyhow::Result<()> {
+    let (cluster, blobs, config) = (&services.cluster, &services.blobs, &services.config);
+    let (egress, failures) = (&services.egress, &services.webhook_failures);
+    let approvals = services.approvals.start_webhook(jobs, egress, failures);
+    approvals.context("can't use the webhook in [tools]")?;
+    let agents = services.agents.start_webhook(jobs, egress, failures);
+    agents.context("can't use the webhook in [agents]")?;
+    let history = config.sessions.history;
+    let packer = Packer::start(jobs, cluster.clone(), blobs.clone(), history);
+    metrics::register(|registry| packer.register_metrics(registry))?;
+    let caches = services.cache_eraser();
+    start_cleaner(
+        jobs,
+        cluster.clone(),
+        blobs.clone(),
+        caches,
+        &packer,
+        archive,
+    );
+    start_coordinator(jobs, cluster.clone());
+    if let Some(backup) = config.backup.clone() {
+        start_schedule(jobs, services.backups.clone(), backup);
+    }
+    services.agents.start_project_recovery(jobs);
+    start_engine_sweep(jobs, services);
+    let (templates, ready) = (services.templates.clone(), services.ready.clone());
+    start_preload(
+        jobs,
+        templates,
+        ready,
+        config.sessions.templates.preload.clone(),
+    );
+    start_python(jobs, services);
+    services.tools.start_sweeper(jobs, cluster.clone());
+    Ok(())
+}
+
+fn start_python(jobs: &Jobs, services: &Services) {
     let Some(setup) = PythonSetup::new(
         services.executions.runs(),
         &services.config.net,
         &services.egress,
         services.config.state,
     ) else {
-        return PythonSetup::withdraw(services.ready.clone(), services.cluster.clone());
+        return PythonSetup::withdraw(jobs, services.ready.clone(), services.cluster.clone());
     };
     setup.enable_bytecode(services.workers.clone(), services.executions.runs());
     match services.sessions.clone() {
         Some(sessions) => setup.start(
+            jobs,
             services.ready.clone(),
             services.cluster.clone(),
             services.blobs.clone(),
             sessions,
             services.templates.clone(),
         ),
-        None => setup.start_stateless(),
+        None => setup.start_stateless(jobs),
     }
 }
 

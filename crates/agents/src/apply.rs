@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use base::erased::{self, boxed};
+use base::erased::boxed;
+use base::jobs::Jobs;
 use cluster::proto::command::Kind;
 use cluster::proto::{AgentRecord, RecordApply};
 use common::caller::{Caller, Owner};
@@ -10,7 +11,6 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use sessions::HeapId;
 use stored_data::internal_error::RecordKey;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::create::detached;
 use super::events::StoredEvent;
@@ -31,15 +31,11 @@ enum Operation {
     Undo,
 }
 
-/// Completes or rolls back interrupted changes to projects, until it is dropped.
-pub struct ProjectRecovery {
-    _task: AbortOnDropHandle<()>,
-}
-
-impl ProjectRecovery {
-    /// Starts the task.
-    pub fn start(agents: Agents) -> Self {
-        let task = erased::spawn(async move {
+impl Agents {
+    /// Starts the loop that completes or rolls back interrupted changes to projects.
+    pub fn start_project_recovery(&self, jobs: &Jobs) {
+        let agents = self.clone();
+        jobs.spawn("project recovery", async move {
             loop {
                 for project in agents.0.projects.names().await.unwrap_or_default() {
                     if let Err(error) = agents.settle_project(&project).await {
@@ -49,13 +45,8 @@ impl ProjectRecovery {
                 tokio::time::sleep(RECOVERY_INTERVAL).await;
             }
         });
-        Self {
-            _task: AbortOnDropHandle::new(task),
-        }
     }
-}
 
-impl Agents {
     /// Merges the agent's changes since its last apply into its project, all or nothing.
     ///
     /// # Errors

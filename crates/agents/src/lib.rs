@@ -78,7 +78,6 @@ use supervisor::Workers;
 use tasks::Tasks;
 use tokio_util::sync::CancellationToken;
 
-pub use self::apply::ProjectRecovery;
 pub use self::error::Error;
 use self::follow::DeltaChannels;
 pub use self::forks::AgentForks;

@@ -5,14 +5,15 @@
 
 use std::sync::Arc;
 
+use base::jobs::Jobs;
 use cluster::proto::command::Kind;
 use cluster::proto::{AcknowledgeNotifications, AgentRecord, SetSetting};
 use cluster::state::{NOTIFICATIONS_MAX, Table};
 use egress::Egress;
 use futures::future::BoxFuture;
 use tasks::webhook::{
-    self, BATCH_MAX, Dispatcher, Event, EventQueue, Position, QueueResult, QueuedEvent, Webhook,
-    WebhookError, WebhookFailures,
+    self, BATCH_MAX, Event, EventQueue, Position, QueueResult, QueuedEvent, Webhook, WebhookError,
+    WebhookFailures,
 };
 
 use super::record::{self, Stop, Summary};
@@ -37,23 +38,19 @@ impl Agents {
     /// The webhook's URL or secret is unusable.
     pub fn start_webhook(
         &self,
+        jobs: &Jobs,
         egress: &Egress,
         failures: &WebhookFailures,
-    ) -> Result<Option<Dispatcher>, WebhookError> {
+    ) -> Result<(), WebhookError> {
         let config = &self.0.config.agents;
         let Some(url) = &config.webhook else {
-            return Ok(None);
+            return Ok(());
         };
         let webhook = Webhook::new(egress.clone(), url, config.webhook_secret.as_ref())?;
         let queue = Arc::new(AgentQueue(self.clone()));
         let cluster = self.0.parts.cluster.clone();
-        Ok(Some(Dispatcher::start(
-            "agents",
-            webhook,
-            queue,
-            cluster,
-            failures.clone(),
-        )))
+        webhook::start_dispatcher(jobs, "agents", webhook, queue, cluster, failures.clone());
+        Ok(())
     }
 
     /// Whether the checkpoint with this summary must append an event to the replicated queue.

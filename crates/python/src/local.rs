@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use base::erased::{self, boxed};
+use base::erased::boxed;
+use base::jobs::Jobs;
 use common::util::backoff::Backoff;
 use runs::run::{ExecutionRequest, StoredReply};
 use sessions::TemplateLayer;
 use supervisor::kernel;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::cache::CacheEntry;
 use super::error::SetupError as Error;
@@ -51,10 +51,10 @@ impl PythonSetup {
         Ok(())
     }
 
-    /// Sets up Python for a node without sessions. Dropping the handle stops the task.
-    pub fn start_stateless(self) -> AbortOnDropHandle<()> {
+    /// Sets up Python for a node without sessions.
+    pub fn start_stateless(self, jobs: &Jobs) {
         self.set_building(true);
-        AbortOnDropHandle::new(erased::spawn(async move {
+        jobs.spawn("Python set-up", async move {
             let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
             let second = loop {
                 match self.set_up_locally().await {
@@ -71,7 +71,7 @@ impl PythonSetup {
             if let Some(second) = second {
                 second.maintain().await;
             }
-        }))
+        });
     }
 
     fn set_building(&self, is_building: bool) {

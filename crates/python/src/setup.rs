@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use base::erased::{self, boxed};
+use base::erased::boxed;
+use base::jobs::Jobs;
 use cluster::node::Cluster;
 use cluster::proto::TemplateRecord;
 use common::config::{NetConfig, StateConfig};
@@ -18,7 +19,6 @@ use sessions::{PythonTemplate, Sessions};
 use stored_data::blobs::Blobs;
 use supervisor::EngineId;
 use tokio::time::{sleep, timeout};
-use tokio_util::task::AbortOnDropHandle;
 
 use super::builder::Builder;
 use super::cache::CacheEntry;
@@ -85,33 +85,34 @@ impl PythonSetup {
             .enable_bytecode(workers, runs.largest_limits());
     }
 
-    /// Tells the cluster that this node no longer has Python, if it once had. Dropping the handle stops the task.
-    pub fn withdraw(ready: Readiness, cluster: Cluster) -> AbortOnDropHandle<()> {
-        AbortOnDropHandle::new(erased::spawn(async move {
+    /// Tells the cluster that this node no longer has Python, if it once had.
+    pub fn withdraw(jobs: &Jobs, ready: Readiness, cluster: Cluster) {
+        jobs.spawn("Python set-up", async move {
             ready.ok().await;
             while let Err(error) = claims::withdraw(&cluster).await {
                 tracing::debug!(%error, "cannot withdraw the claim to a Python template");
                 sleep(QUIET_RETRY_DELAY_MAX).await;
             }
-        }))
+        });
     }
 
-    /// Builds the template unless it exists, and again whenever it is deleted. Dropping the handle stops the task.
+    /// Builds the template unless it exists, and again whenever it is deleted.
     pub fn start(
         self,
+        jobs: &Jobs,
         ready: Readiness,
         cluster: Cluster,
         blobs: Blobs,
         sessions: Sessions,
         templates: Templates,
-    ) -> AbortOnDropHandle<()> {
+    ) {
         self.sources.attach(cluster.clone(), blobs);
         let store = TemplateStore {
             cluster,
             sessions,
             templates,
         };
-        AbortOnDropHandle::new(erased::spawn(async move {
+        jobs.spawn("Python set-up", async move {
             let mut previous = None;
             loop {
                 let record = self.establish(&store, &ready, previous).await;
@@ -126,7 +127,7 @@ impl PythonSetup {
                 }
                 previous = Some(record);
             }
-        }))
+        });
     }
 
     /// Retries until the template exists.

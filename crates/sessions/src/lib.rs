@@ -78,7 +78,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use base::erased::TrackerExt as _;
 use cluster::node::Cluster;
 use common::config::Config;
 use common::fair_semaphore::FairSemaphore;
@@ -274,9 +273,11 @@ impl Sessions {
             deletions::run(Arc::downgrade(&inner), deleted),
             trim::run(Arc::downgrade(&inner), history, heap_ttl, inspection_limits),
         );
-        inner
-            .tasks
-            .spawn_boxed(inner.stop.clone().run_until_cancelled_owned(loops));
+        let loops = inner.stop.clone().run_until_cancelled_owned(loops);
+        let loops = inner.tasks.track_future(loops);
+        inner.cluster.jobs().spawn("session upkeep", async move {
+            loops.await;
+        });
         let weak = Arc::downgrade(&inner);
         inner.cluster.set_sessions_in_use(move || {
             let inner = weak.upgrade();

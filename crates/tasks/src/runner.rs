@@ -68,7 +68,8 @@ impl Runner {
             runner.stop.clone(),
             runner.tracker.clone(),
         );
-        runner.tracker.spawn_boxed(run);
+        let jobs = tasks.inner.cluster.jobs();
+        jobs.spawn("task runner", runner.tracker.track_future(run));
         runner
     }
 

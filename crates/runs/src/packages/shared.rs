@@ -4,7 +4,6 @@
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use base::erased;
 use cluster::node::Cluster;
 use cluster::proto::PutPackage;
 use cluster::proto::command::Kind;
@@ -59,7 +58,8 @@ impl SharedPackages {
             all_bytes_max,
         };
         let (offers, offered) = mpsc::channel(PACKAGES_MAX);
-        erased::spawn(store.clone().store_loop(offered));
+        let stores = store.clone().store_loop(offered);
+        store.cluster.jobs().spawn("shared packages", stores);
         Self { store, offers }
     }
 

@@ -25,7 +25,7 @@ use stored_data::proposal::{Proposal, prepare_deletion};
 use utoipa::ToSchema;
 
 pub use self::error::Error;
-pub use self::preload::Preloader;
+pub use self::preload::start_preload;
 use crate::executions::Executions;
 use crate::run::ExecutionRequest;
 

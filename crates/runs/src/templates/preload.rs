@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use base::erased;
+use base::jobs::Jobs;
 use common::caller::Caller;
 use common::util::backoff::Backoff;
 use serde_json::Value;
 use sessions::DEFAULT_TEMPLATE;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::{Error, TemplateOptions, TemplateSource, Templates};
 use crate::readiness::Readiness;
@@ -17,33 +16,24 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 /// How much of the package list the description repeats.
 const LISTED_CHARS_MAX: usize = 200;
 
-/// The background task that creates the default template. Dropping it stops the task.
-pub struct Preloader {
-    _task: AbortOnDropHandle<()>,
-}
-
-impl Preloader {
-    /// Starts the task if the node has packages to preload. Until it succeeds, runs import the packages themselves.
-    pub fn start(templates: Templates, ready: Readiness, packages: Vec<String>) -> Option<Self> {
-        if packages.is_empty() {
-            return None;
-        }
-        let task = erased::spawn(async move {
-            ready.ok().await;
-            let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
-            while let Err(error) = Box::pin(templates.preload(&packages)).await {
-                let delay = backoff.next_delay();
-                // Nodes that start together race to create the template.
-                if !matches!(error, Error::Changed { .. }) {
-                    tracing::warn!(%error, retry_secs = delay.as_secs_f64().ceil() as u64, "cannot preload packages");
-                }
-                tokio::time::sleep(delay).await;
-            }
-        });
-        Some(Self {
-            _task: AbortOnDropHandle::new(task),
-        })
+/// Starts the job that creates the default template, if the node has packages to preload. Until it succeeds, runs import
+/// the packages themselves.
+pub fn start_preload(jobs: &Jobs, templates: Templates, ready: Readiness, packages: Vec<String>) {
+    if packages.is_empty() {
+        return;
     }
+    jobs.spawn("preload", async move {
+        ready.ok().await;
+        let mut backoff = Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
+        while let Err(error) = Box::pin(templates.preload(&packages)).await {
+            let delay = backoff.next_delay();
+            // Nodes that start together race to create the template.
+            if !matches!(error, Error::Changed { .. }) {
+                tracing::warn!(%error, retry_secs = delay.as_secs_f64().ceil() as u64, "cannot preload packages");
+            }
+            tokio::time::sleep(delay).await;
+        }
+    });
 }
 
 /// Imports an entry of `--preload`, and then its specifier as code writes it, so that runs find that resolved too.

@@ -3,23 +3,22 @@
 use std::error::Error;
 use std::time::Duration;
 
-use base::erased;
+use base::jobs::Jobs;
 use cluster::node::Cluster;
 use common::caller::Caller;
 use common::util::backoff::Backoff;
 use common::util::hex;
 use mcp_client::McpServers;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::{SESSION_KEY_PREFIX, TASK_KEY_PREFIX, Tools};
 
 const SWEEP_PERIOD: Duration = Duration::from_secs(60);
 
 impl Tools {
-    /// Starts the periodic sweep, which ends when the handle is dropped.
-    pub fn start_sweeper(&self, cluster: Cluster) -> AbortOnDropHandle<()> {
+    /// Starts the periodic sweep.
+    pub fn start_sweeper(&self, jobs: &Jobs, cluster: Cluster) {
         let servers = self.servers.clone();
-        AbortOnDropHandle::new(erased::spawn(async move {
+        jobs.spawn("private directories", async move {
             // The first sweeps can fail, because the cluster has no leader yet.
             let mut backoff = Backoff::new(Duration::from_secs(1), SWEEP_PERIOD);
             loop {
@@ -28,7 +27,7 @@ impl Tools {
                 }
                 tokio::time::sleep(backoff.next_delay()).await;
             }
-        }))
+        });
     }
 }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use axum::http::{HeaderMap, header};
-use base::erased::{self, boxed};
+use base::erased::boxed;
 use cluster::node::Cluster;
 use cluster::state::CallerKeys;
 use common::caller::Identity;
@@ -21,7 +21,6 @@ use common::fair_semaphore::FairSemaphore;
 use common::util::clock;
 use rustix::process::{Resource, getrlimit};
 use tokio::sync::watch;
-use tokio_util::task::AbortOnDropHandle;
 
 pub use self::denied::Denied;
 pub use self::expiry::OnExpiry;
@@ -42,7 +41,6 @@ struct Inner {
     /// `None` if keys are not accepted.
     keys: Option<watch::Receiver<Arc<CallerKeys>>>,
     leader_keys: Arc<LeaderKeys>,
-    _refresher: Option<AbortOnDropHandle<()>>,
     open_requests: FairSemaphore,
     tokens: Option<Tokens>,
     issuer: Option<String>,
@@ -101,13 +99,14 @@ impl Access {
         let tokens = config.tokens.as_ref();
         let leader_keys = Arc::new(LeaderKeys::new(cluster.clone()));
         let accepts_keys = config.keys || !config.is_on();
-        let refresher =
-            accepts_keys.then(|| erased::spawn(Arc::clone(&leader_keys).refresh_while_full()));
+        if accepts_keys {
+            let refresh = Arc::clone(&leader_keys).refresh_while_full();
+            cluster.jobs().spawn("key refresh", refresh);
+        }
         Ok(Self(Arc::new(Inner {
             is_on: config.is_on(),
             keys: accepts_keys.then(|| cluster.state().watch_keys()),
             leader_keys,
-            _refresher: refresher.map(AbortOnDropHandle::new),
             open_requests: FairSemaphore::new(open_requests_max()),
             issuer: tokens.and_then(|tokens| tokens.issuer.clone()),
             tokens: tokens.map(Tokens::new).transpose()?,

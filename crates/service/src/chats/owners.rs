@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use base::chat_names::{self, OWNER_PREFIX, SESSION_PREFIX};
-use base::erased;
+use base::jobs::Jobs;
 use base::names::{Name, is_owner};
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
@@ -17,7 +17,6 @@ use sessions::Error;
 use sha2::{Digest as _, Sha256};
 use stored_data::proposal::Proposal;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::ChatId;
 use crate::Services;
@@ -124,19 +123,18 @@ async fn move_all_chats(cluster: &Cluster) -> Result<(), Error> {
     }
 }
 
-/// Moves all stored chats to their people, once no older member remains. It stops when it is dropped.
+/// Moves all stored chats to their people, once no older member remains.
 pub struct ChatMover {
     finished: CancellationToken,
-    _task: AbortOnDropHandle<()>,
 }
 
 impl ChatMover {
-    /// Starts the task.
-    pub fn start(services: &Services) -> Self {
+    /// Starts the job.
+    pub fn start(jobs: &Jobs, services: &Services) -> Self {
         let (ready, cluster) = (services.ready.clone(), services.cluster.clone());
         let finished = CancellationToken::new();
         let guard = finished.clone().drop_guard();
-        let task = erased::spawn(async move {
+        jobs.spawn("chat owners", async move {
             let _guard = guard;
             let mut has_warned = false;
             loop {
@@ -152,10 +150,7 @@ impl ChatMover {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
         });
-        Self {
-            finished,
-            _task: AbortOnDropHandle::new(task),
-        }
+        Self { finished }
     }
 
     /// Waits until the node has been ready, and every chat belongs to its person.

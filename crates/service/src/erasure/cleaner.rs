@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use base::erased::{self, boxed};
+use base::erased::boxed;
+use base::jobs::Jobs;
 use cluster::node::{Cluster, DiskLevel, MaintenanceError, Phase, ProposeError, ReadError};
 use cluster::proto::command::Kind;
 use cluster::proto::{
@@ -16,7 +17,6 @@ use stored_data::archive::{self, Archive, ArchiveEraser, EarlierArchives};
 use stored_data::blobs::{self, BlobErasureError, Blobs};
 use stored_data::history_packs::{self, PackWriter, Packer};
 use stored_data::proposal::Proposal;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::batching;
 use crate::cache_eraser::{self, CacheEraser};
@@ -116,32 +116,25 @@ impl Duty {
     }
 }
 
-/// Removes erased data from this node and, while it leads, from the bucket. Dropping it stops the work.
-pub struct Cleaner {
-    _tasks: [AbortOnDropHandle<()>; 4],
-}
-
-impl Cleaner {
-    /// Spawns the loops, which sleep until an erasure needs this node.
-    pub fn start(
-        cluster: Cluster,
-        blobs: Blobs,
-        caches: CacheEraser,
-        packer: &Packer,
-        archive: Option<&Archive>,
-    ) -> Self {
-        let runner = Arc::new(DutyRunner {
-            cluster,
-            blobs,
-            caches,
-            packs: packer.writer.clone(),
-            archive: archive.map(|archive| archive.eraser.clone()),
-            files_clean_index: AtomicU64::new(0),
-        });
-        let spawn = |duty| AbortOnDropHandle::new(erased::spawn(Arc::clone(&runner).run(duty)));
-        Self {
-            _tasks: Duty::ALL.map(spawn),
-        }
+/// Starts the loops that remove erased data from this node and, while it leads, from the bucket.
+pub fn start_cleaner(
+    jobs: &Jobs,
+    cluster: Cluster,
+    blobs: Blobs,
+    caches: CacheEraser,
+    packer: &Packer,
+    archive: Option<&Archive>,
+) {
+    let runner = Arc::new(DutyRunner {
+        cluster,
+        blobs,
+        caches,
+        packs: packer.writer.clone(),
+        archive: archive.map(|archive| archive.eraser.clone()),
+        files_clean_index: AtomicU64::new(0),
+    });
+    for duty in Duty::ALL {
+        jobs.spawn("erasure cleaner", Arc::clone(&runner).run(duty));
     }
 }
 

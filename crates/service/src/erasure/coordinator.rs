@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use base::erased;
+use base::jobs::Jobs;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{AdvanceErasure, ErasurePhase, ErasureRecord, RetainedHeaps};
 use stored_data::proposal::Proposal;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::Error;
 
@@ -19,18 +18,9 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 const CHECK_PERIOD: Duration = Duration::from_millis(250);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Drives erasures while this node leads. It keeps no state of its own. Dropping it stops the work.
-pub struct Coordinator {
-    _task: AbortOnDropHandle<()>,
-}
-
-impl Coordinator {
-    /// Spawns the loop.
-    pub fn start(cluster: Cluster) -> Self {
-        Self {
-            _task: AbortOnDropHandle::new(erased::spawn(run(cluster))),
-        }
-    }
+/// Starts the loop that drives erasures while this node leads. It keeps no state of its own.
+pub fn start_coordinator(jobs: &Jobs, cluster: Cluster) {
+    jobs.spawn("erasure coordinator", run(cluster));
 }
 
 async fn run(cluster: Cluster) {

@@ -6,7 +6,7 @@ mod coordinator;
 mod error;
 mod requests;
 
-pub use self::cleaner::Cleaner;
-pub use self::coordinator::Coordinator;
+pub use self::cleaner::start_cleaner;
+pub use self::coordinator::start_coordinator;
 pub use self::error::Error;
 pub use self::requests::Erasures;

@@ -33,7 +33,7 @@ pub use self::error::{Error, Obstacle};
 pub(crate) use self::mover::Mover;
 pub use self::report::{MigrationReport, RunDifference, VolatileRun};
 pub use self::response::RunResponse;
-pub use self::sweep::EngineSweeper;
+pub use self::sweep::start_engine_sweep;
 use crate::access::Access;
 
 /// Migrates sessions of any owner.

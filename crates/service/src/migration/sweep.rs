@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use base::erased::{self, boxed};
+use base::erased::boxed;
+use base::jobs::Jobs;
 use base::names::Name;
 use cluster::proto::{MovePolicy, NodeRecord, SessionRecord};
 use cluster::state::PAGE_ROWS_MAX;
 use common::util::clock::now_ms;
 use futures::StreamExt as _;
 use sessions::MoveTrigger;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::mover::Mover;
 use crate::Services;
@@ -21,11 +21,6 @@ const PASS_PAUSE: Duration = Duration::from_secs(2);
 const PAUSE_PER_LISTING_TIME: u32 = 50;
 /// The nodes exchange their shares this often, so a node that cannot move sessions strands none.
 const ROTATION_PERIOD_MS: u64 = 60_000;
-
-/// Moves sessions in the background until it is dropped.
-pub struct EngineSweeper {
-    _task: AbortOnDropHandle<()>,
-}
 
 /// Limits the sweep to a share of the CPUs: each of `workers` rests after a move.
 #[derive(Debug, PartialEq)]
@@ -45,14 +40,11 @@ impl Pace {
     }
 }
 
-impl EngineSweeper {
-    /// Spawns the loop. Returns `None` on a node without sessions.
-    pub fn start(services: &Services) -> Option<Self> {
-        services.sessions.as_ref()?;
+/// Starts the loop that moves sessions in the background, unless the node has no sessions.
+pub fn start_engine_sweep(jobs: &Jobs, services: &Services) {
+    if services.sessions.is_some() {
         let mover = Arc::clone(&services.mover);
-        Some(Self {
-            _task: AbortOnDropHandle::new(erased::spawn(async move { mover.sweep().await })),
-        })
+        jobs.spawn("engine sweep", async move { mover.sweep().await });
     }
 }
 

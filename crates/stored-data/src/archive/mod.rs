@@ -31,11 +31,10 @@ mod verifier;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::erased;
 use cluster::node::Cluster;
 use storage::{Bucket, Claim};
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
 use self::archiver::Archiver;
 pub use self::eraser::ArchiveEraser;
@@ -64,7 +63,7 @@ pub struct Archive {
     pub verifier: ArchiveVerifier,
     metrics: ArchiveMetrics,
     stop: CancellationToken,
-    keeping: JoinHandle<()>,
+    archiver: TaskTracker,
 }
 
 impl Archive {
@@ -78,16 +77,18 @@ impl Archive {
     ) -> Self {
         let metrics = ArchiveMetrics::new();
         let stop = CancellationToken::new();
-        let keeper = Archiver::new(bucket, claim, cluster, metrics.clone(), progress);
+        let keeper = Archiver::new(bucket, claim, cluster.clone(), metrics.clone(), progress);
         let eraser = keeper.eraser();
         let verifier = keeper.verifier();
-        let keeping = erased::spawn(keeper.run(pace, verifier.clone(), stop.clone()));
+        let archiver = TaskTracker::new();
+        let run = archiver.track_future(keeper.run(pace, verifier.clone(), stop.clone()));
+        cluster.jobs().spawn("archive", run);
         Self {
             eraser,
             verifier,
             metrics,
             stop,
-            keeping,
+            archiver,
         }
     }
 
@@ -99,8 +100,7 @@ impl Archive {
     /// Uploads the remaining entries and stops.
     pub async fn close(self) {
         self.stop.cancel();
-        if self.keeping.await.is_err() {
-            tracing::error!("the archive task ended abnormally");
-        }
+        self.archiver.close();
+        self.archiver.wait().await;
     }
 }

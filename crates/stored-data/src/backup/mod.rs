@@ -41,7 +41,7 @@ use self::progress::ScheduleProgress;
 pub use self::recover::{RecoveryReport, recover};
 pub use self::repository::Repository;
 pub use self::restore::{Target, restore};
-pub use self::schedule::Schedule;
+pub use self::schedule::start_schedule;
 pub use self::source::Source;
 use super::blobs::Blobs;
 use super::engines::Engines;

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use base::erased::{self, spawn_blocking};
+use base::erased::spawn_blocking;
+use base::jobs::Jobs;
 use common::config::BackupConfig;
 use common::util::backoff::Backoff;
 use common::util::clock::now_ms;
-use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
 
 use super::progress::ScheduleRecord;
 use super::{Backups, Error, Repository, StoredBackup, describe_losses, directory};
@@ -23,33 +22,12 @@ const CLOCK_TOLERANCE_MS: u64 = 5000;
 /// Keeps the record within the size of a setting, even if JSON escapes every character.
 const FAILURE_CHARS_MAX: usize = 600;
 
-/// Takes periodic backups while this node is the leader.
-pub struct Schedule {
-    stop: CancellationToken,
-    taking: JoinHandle<()>,
-}
-
-impl Schedule {
-    /// Starts the schedule. A cluster that has no backup, or an overdue one, takes one at once.
-    pub fn start(backups: Backups, keep: BackupConfig) -> Self {
-        let stop = CancellationToken::new();
-        let stopped = stop.clone();
-        let taking = erased::spawn(async move {
-            tokio::select! {
-                () = stopped.cancelled() => {}
-                () = Box::pin(take_loop(&backups, &keep)) => {}
-            }
-        });
-        Self { stop, taking }
-    }
-
-    /// Stops the schedule and abandons any backup in progress.
-    pub async fn close(self) {
-        self.stop.cancel();
-        if self.taking.await.is_err() {
-            tracing::error!("the backup task ended abnormally");
-        }
-    }
+/// Starts the loop that takes periodic backups while this node leads. A cluster that has no backup, or an overdue one,
+/// takes one at once. Stopping the job abandons any backup in progress.
+pub fn start_schedule(jobs: &Jobs, backups: Backups, config: BackupConfig) {
+    jobs.spawn("scheduled backups", async move {
+        Box::pin(take_loop(&backups, &config)).await;
+    });
 }
 
 async fn take_loop(backups: &Backups, config: &BackupConfig) {

@@ -132,15 +132,14 @@ impl Blobs {
             lost: watch::Sender::default(),
             metrics: BlobMetrics::new(),
         }));
-        erased::spawn(maintenance::maintenance_loop(
-            Arc::downgrade(&blobs.0),
-            options.check_period,
-        ));
-        erased::spawn(repair::repair_loop(Arc::downgrade(&blobs.0)));
-        erased::spawn(scrub::scrub_loop(Arc::downgrade(&blobs.0), options));
+        let (jobs, inner) = (blobs.0.cluster.jobs(), || Arc::downgrade(&blobs.0));
+        let maintenance = maintenance::maintenance_loop(inner(), options.check_period);
+        jobs.spawn("blob maintenance", maintenance);
+        jobs.spawn("blob repair", repair::repair_loop(inner()));
+        jobs.spawn("blob scrub", scrub::scrub_loop(inner(), options));
         if limit.is_some() {
             let cache = Arc::clone(&blobs.0.cache);
-            erased::spawn(cache::cache_loop(cache, Arc::downgrade(&blobs.0)));
+            jobs.spawn("blob cache", cache::cache_loop(cache, inner()));
         }
         blobs
     }

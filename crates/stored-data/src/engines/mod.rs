@@ -15,7 +15,7 @@ mod suspension;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use base::erased::{self, TrackerExt as _, spawn_blocking};
+use base::erased::{self, spawn_blocking};
 use cluster::architecture::Architecture;
 use cluster::node::Cluster;
 use cluster::proto::command::Kind;
@@ -86,7 +86,8 @@ impl Engines {
             tasks: TaskTracker::new(),
         }));
         let (stop, ending) = (engines.0.stop.clone(), engines.clone());
-        engines.0.tasks.spawn_boxed(async move {
+        let (jobs, tasks) = (engines.0.cluster.jobs(), &engines.0.tasks);
+        let end_idle = tasks.track_future(async move {
             while stop
                 .run_until_cancelled(tokio::time::sleep(IDLE_MAX / 4))
                 .await
@@ -95,14 +96,16 @@ impl Engines {
                 ending.0.others.end_idle(IDLE_MAX).await;
             }
         });
+        jobs.spawn("idle engines", end_idle);
         let repairer = engines.clone();
-        engines.0.tasks.spawn_boxed(async move {
+        let repair = tasks.track_future(async move {
             repairer
                 .0
                 .stop
                 .run_until_cancelled(repairer.repair_loop())
                 .await;
         });
+        jobs.spawn("engine repair", repair);
         engines
     }
 

@@ -2,14 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use base::erased;
+use base::jobs::Jobs;
 use cluster::node::{Cluster, DiskLevel};
 use cluster::state::InlineCommit;
 use common::config::HistoryConfig;
 use futures::{StreamExt as _, stream};
 use prometheus::{IntCounter, Registry};
 use tokio::sync::mpsc;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::Error;
 use super::backlog::Backlog;
@@ -30,16 +29,15 @@ const PACKS_AT_ONCE: usize = 4;
 /// Number of commits that one round scans, which is at most 16 MiB.
 const SCANNED_PER_ROUND: usize = 256;
 
-/// Packs histories while this node leads. Dropping it stops the work.
+/// Packs histories while this node leads.
 pub struct Packer {
     /// Writes packs, also for an erasure.
     pub writer: PackWriter,
-    _task: Option<AbortOnDropHandle<()>>,
 }
 
 impl Packer {
     /// Spawns the loop, unless packing is turned off.
-    pub fn start(cluster: Cluster, blobs: Blobs, config: HistoryConfig) -> Self {
+    pub fn start(jobs: &Jobs, cluster: Cluster, blobs: Blobs, config: HistoryConfig) -> Self {
         let packed_runs = IntCounter::new(
             "mcp_v8_history_packed_runs_total",
             "Runs that this node, as the leader, moved from the replicated state to blobs.",
@@ -51,11 +49,10 @@ impl Packer {
             pack_bytes: config.pack_bytes(),
             packed_runs,
         };
-        let spawn = || AbortOnDropHandle::new(erased::spawn(run(writer.clone(), config)));
-        Self {
-            _task: config.packs().then(spawn),
-            writer,
+        if config.packs() {
+            jobs.spawn("history packer", run(writer.clone(), config));
         }
+        Self { writer }
     }
 
     /// Registers the packer's metric.

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use base::jobs::Jobs;
 use cluster::proto::SetSetting;
 use cluster::proto::command::Kind;
 use common::util::clock::rfc3339;
@@ -15,8 +16,8 @@ use serde_json::{Value, json};
 
 use super::{Approval, ApprovalId, ApprovalKind, Approvals};
 use crate::webhook::{
-    self, BATCH_MAX, Dispatcher, Event, EventQueue, Position, QueueResult, QueuedEvent, Webhook,
-    WebhookError, WebhookFailures,
+    self, BATCH_MAX, Event, EventQueue, Position, QueueResult, QueuedEvent, Webhook, WebhookError,
+    WebhookFailures,
 };
 
 const LAST_ANNOUNCED_SETTING: &str = "approvals_announced";
@@ -30,23 +31,19 @@ impl Approvals {
     /// The webhook's URL or secret is unusable.
     pub fn start_webhook(
         &self,
+        jobs: &Jobs,
         egress: &Egress,
         failures: &WebhookFailures,
-    ) -> Result<Option<Dispatcher>, WebhookError> {
+    ) -> Result<(), WebhookError> {
         let config = &self.config.tools;
         let Some(url) = &config.webhook else {
-            return Ok(None);
+            return Ok(());
         };
         let webhook = Webhook::new(egress.clone(), url.as_str(), config.webhook_secret.as_ref())?;
         let queue = Arc::new(ApprovalQueue(self.clone()));
         let cluster = self.tasks.inner.cluster.clone();
-        Ok(Some(Dispatcher::start(
-            "approvals",
-            webhook,
-            queue,
-            cluster,
-            failures.clone(),
-        )))
+        webhook::start_dispatcher(jobs, "approvals", webhook, queue, cluster, failures.clone());
+        Ok(())
     }
 }
 

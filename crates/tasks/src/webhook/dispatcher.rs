@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use base::erased;
+use base::jobs::Jobs;
 use cluster::node::Cluster;
 use cluster::proto::SetSetting;
 use cluster::proto::command::Kind;
@@ -77,31 +78,24 @@ impl WebhookFailures {
     }
 }
 
-/// The loop that delivers one webhook's events. Dropping it stops the loop.
-pub struct Dispatcher {
-    _task: AbortOnDropHandle<()>,
-}
-
-impl Dispatcher {
-    /// Spawns the loop. `name` identifies the webhook in the log, in `failures` and in the cluster's settings.
-    pub fn start(
-        name: &'static str,
-        webhook: Webhook,
-        queue: Arc<dyn EventQueue>,
-        cluster: Cluster,
-        failures: WebhookFailures,
-    ) -> Self {
-        let sender = Sender {
-            name,
-            webhook: Arc::new(webhook),
-            queue,
-            cluster,
-            failures,
-        };
-        Self {
-            _task: AbortOnDropHandle::new(erased::spawn(sender.run())),
-        }
-    }
+/// Starts the loop that delivers one webhook's events. `name` identifies the webhook in the log, in `failures` and in the
+/// cluster's settings.
+pub fn start_dispatcher(
+    jobs: &Jobs,
+    name: &'static str,
+    webhook: Webhook,
+    queue: Arc<dyn EventQueue>,
+    cluster: Cluster,
+    failures: WebhookFailures,
+) {
+    let sender = Sender {
+        name,
+        webhook: Arc::new(webhook),
+        queue,
+        cluster,
+        failures,
+    };
+    jobs.spawn("webhook", sender.run());
 }
 
 struct Sender {

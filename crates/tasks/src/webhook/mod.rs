@@ -14,7 +14,7 @@ use egress::policy::{Destination, Policy};
 use egress::{Egress, Failure};
 use url::Url;
 
-pub use self::dispatcher::Dispatcher;
+pub use self::dispatcher::start_dispatcher;
 pub use self::dispatcher::{
     BATCH_MAX, EventQueue, Position, QueueResult, QueuedEvent, WebhookFailures, commit,
 };

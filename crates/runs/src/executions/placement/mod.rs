@@ -69,7 +69,8 @@ impl Placement {
             has_peers: AtomicBool::new(false),
             state: Mutex::default(),
         });
-        erased::spawn(sample_loop(Arc::downgrade(&placement)));
+        let samples = sample_loop(Arc::downgrade(&placement));
+        placement.cluster.jobs().spawn("load samples", samples);
         placement
     }
 

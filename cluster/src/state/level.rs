@@ -29,114 +29,6 @@ pub(super) const LEVEL_11: u32 = 11;
 /// A change to what nodes exchange or apply, which needs the support of all members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
-    /// A session can move to another engine.
-    EngineMoves,
-    /// A retried task releases the heap created by its previous attempt.
-    HeapRelease,
-    /// A task records why its attempts failed, and an attempt that never started is not counted.
-    AttemptHistory,
-    /// The heaps that sessions were moved away from are recorded.
-    PreviousHeaps,
-    /// Network access: sessions have host allowlists, and a task that has made an external call is not retried.
-    Egress,
-    /// Resource owners and API keys.
-    Owners,
-    /// Commits and packages reference packs (blobs of file contents).
-    Packs,
-    /// Durable programs: a task can take steps, wait without a node, and receive signals.
-    Programs,
-    /// A session claim can declare that a recent claim has lapsed.
-    LapsedClaims,
-    /// A call can wait for an approval, and a task can have files and require capabilities.
-    Approvals,
-    /// Sessions and tasks have tool allowlists.
-    Tools,
-    /// Runs can be shell commands.
-    Commands,
-    /// Agents.
-    Agents,
-    /// Nodes route sessions and tasks by architecture.
-    Architectures,
-    /// Templates.
-    Templates,
-    /// Nodes lock a project while they change it, and enforce its owners and the caps on budgets.
-    ProjectGuards,
-    /// Agents reserve their workspaces and mark their tool calls, and at which the tasks of those calls share their
-    /// agent's quota and lifetime.
-    AgentResources,
-    /// Nodes hand runs over to less loaded nodes.
-    Handovers,
-    /// The session option `persist_tmp`, file requests for `/tmp`, and the options of `bash` runs.
-    CommandOptions,
-    /// Logins to other MCP servers.
-    ServerLogins,
-    /// Sessions have labels, idle timeouts and idempotent creation, a reset counts as a use, and a run can require a
-    /// session's id.
-    SessionIdentity,
-    /// Compute nodes.
-    ComputeNodes,
-    /// An import pins its heaps and blobs.
-    ImportPins,
-    /// Members apply the run options in an agent's settings.
-    AgentRunOptions,
-    /// Members read the images, interrupts and retained messages in an agent's events.
-    AgentInputs,
-    /// Every node keeps a workspace's copies of ignored files out of diffs and applies.
-    ProjectEnvironments,
-    /// Heaps, tasks and agents record their contributors, who cannot decide approvals.
-    Contributors,
-    /// A task records that it was transferred to another owner.
-    TransferredTasks,
-    /// The events of the agents' webhook are replicated.
-    AgentNotifications,
-    /// Histories are packed and trimmed, and at which one command can collect a chain of heaps.
-    HistoryPacks,
-    /// A schedule can be paused and triggered.
-    ScheduleControl,
-    /// A request can declare tools that its client runs.
-    ClientTools,
-    /// A schedule is recomputed when the time goes back.
-    ScheduleRewinds,
-    /// A leader obeys the cluster-wide pause of tasks.
-    TaskPause,
-    /// A run with an idempotency key commits a marker before its first side effect.
-    RunMarkers,
-    /// A commit's entry also records the commit's blobs.
-    CommitBlobs,
-    /// Buffered signals count towards their owner's stored bytes.
-    SignalCharges,
-    /// A full table still admits an owner who has few of its rows, and schedules obey the task limits.
-    OwnerShares,
-    /// An owner can purge deleted data, and unreferenced blobs are counted per owner.
-    Purges,
-    /// An operator can erase an owner, a session or a task.
-    Erasures,
-    /// A run or a task can be Python.
-    Python,
-    /// An engine can be suspended.
-    EngineSuspension,
-    /// A node routes the answer to an MCP form to the node that showed it.
-    McpForms,
-    /// A session lists its unfinished durable programs, and they can hold it.
-    SessionHolds,
-    /// A trim frees file contents and the heaps of keys and finished tasks, also on a low disk.
-    CompleteTrims,
-    /// An erasure records that the bucket retains old versions.
-    VersionedBuckets,
-    /// A session records why it was not migrated.
-    MigrationObstacles,
-    /// Nodes read compressed packs and records, and a history pack can replace the blobs of deltas.
-    CompressedPacks,
-    /// The processes of a `bash` run can outlive it, and any node forwards connections to their ports.
-    KeptProcesses,
-    /// A durable program records the TCP connections that it has written to since its last step.
-    ConnectionWrites,
-    /// JavaScript and Python runs can return standard output and standard error separately.
-    ConsoleStreams,
-    /// A request can move a file, and its commit records that change.
-    FileMoves,
-    /// The nodes move an engine's sessions by its policy, and record the outcome with each session.
-    MovePolicies,
     /// A leader holds back the tasks that were unfinished in a restored state.
     RestoredTasks,
     /// Heaps have allowlists, a reset narrows a session's, and a run does not recreate a restricted session.
@@ -161,7 +53,6 @@ impl Feature {
             | Self::PartialOutput
             | Self::ChatOwners
             | Self::ConnectionWakes => 14,
-            _ => LEVEL_MIN,
         }
     }
 }

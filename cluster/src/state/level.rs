@@ -57,7 +57,7 @@ impl Feature {
     }
 }
 
-/// The level that a command carries, unless it has a [`preferred_feature`].
+/// The level that a command carries, unless it has a preferred feature.
 pub fn command_level(kind: &Kind, writer: Writer<'_>) -> u32 {
     let for_person = is_person(writer.owner).then_some(Feature::ChatOwners);
     let features = CommandPolicy::of(kind)

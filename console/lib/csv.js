@@ -1,4 +1,5 @@
-// Reads delimited text as spreadsheets export it.
+// Reads delimited text as spreadsheets export it. A library would replace only `parseCsv`. The console has no build step
+// to include one, and parsing on the node would need a route, and a request for each change of the separator.
 
 /** The usual separators. Where two fit equally well, the earlier one wins, because values often contain commas. */
 export const SEPARATORS = new Map([

@@ -1,4 +1,5 @@
 // The client's side of RFC 6455, as far as a forwarded connection needs it. The built-in WebSocket has no backpressure.
+// `ws` would be this package's only dependency, and Deno could then no longer import the sources without an installation.
 
 import { randomBytes } from "node:crypto";
 import * as http from "node:http";

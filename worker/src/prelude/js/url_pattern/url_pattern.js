@@ -1,5 +1,8 @@
 // URLPattern, by the URL Pattern standard.
 //
+// The crate `urlpattern` would add `regex` to the worker's build, and its bindings for JavaScript check groups with that
+// engine, which has no lookaround. It also compiles groups with the flag `u`, where the standard has `v`.
+//
 // Groups may be regular expressions of the user's, so matching runs one; `RegExp.$1` and its kin tell of it then. Only
 // `test`, `exec` and the constructor do, which the user calls: nothing else in the prelude matches a pattern. What code
 // has made of `RegExp.prototype` is of no interest here: V8's own `exec` reads nothing of an expression but its slots.

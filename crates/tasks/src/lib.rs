@@ -255,11 +255,10 @@ impl Tasks {
                 .await
                 .ok();
             if let Some(step) = taken.as_ref().and_then(|it| it.reply.step.as_ref()) {
-                task.progress.warnings = step.discarded_signals.warnings();
-                task.progress.warnings.extend(step.repeats.warnings());
-                task.progress
-                    .warnings
-                    .extend(session_warning.map(str::to_owned));
+                let warnings = &mut task.progress.warnings;
+                warnings.extend(step.discarded_signals.warnings());
+                warnings.extend(step.repeats.warnings());
+                warnings.extend(session_warning.map(str::to_owned));
                 for approval in &mut task.progress.approvals {
                     approval.warning = overtaking;
                     approval.load_arguments(step, APPROVAL_ARGUMENTS_BYTES_MAX);

@@ -342,3 +342,18 @@ async fn a_repeated_decision_waits_for_the_bucket() {
     tokio::join!(deny(), repeat);
     assert_eq!(deny().await.0, 200);
 }
+
+#[tokio::test]
+async fn a_waiting_program_warns_of_its_suspended_engine() {
+    let fixture = ProgramFixture::single_node().await;
+    let id = fixture.start_task("await signal('go')").await;
+    fixture.wait_until_parked(&id).await;
+    let listed = fixture.fleet.admin_ok(&["-o", "json", "engines"]).await;
+    let listed: Value = serde_json::from_str(&listed).expect("JSON");
+    let engine = listed["engines"][0]["id"].as_str().expect("an id");
+    let suspend = ["engines", "suspend", "--force", engine];
+    fixture.fleet.admin_ok(&suspend).await;
+    let task = fixture.get(&format!("/api/tasks/{id}")).await;
+    let warnings = task["warnings"].to_string();
+    assert!(warnings.contains("engines resume"), "{task}");
+}

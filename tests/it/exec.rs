@@ -202,3 +202,21 @@ async fn remote_exec_matches_local_exec() {
         .expect("JSON");
     assert_eq!(listed["executions"].as_array().expect("a list").len(), 1);
 }
+
+#[tokio::test]
+async fn a_failed_edit_of_pyodide_is_named() {
+    let glue = include_str!("../../crates/python/src/glue/source_edits.js");
+    let code = r#"
+        const originals = SOURCE_EDITS.map(([, original]) => original);
+        const assert = require("node:assert");
+        editSource(originals.join("\n"));
+        for (const [name, original] of SOURCE_EDITS) {
+            const says = (count) => ({ message: new RegExp(`the edit "${name}" matches ${count} times`) });
+            assert.throws(() => editSource(originals.filter((other) => other !== original).join("\n")), says(0));
+            assert.throws(() => editSource([...originals, original].join("\n")), says(2));
+        }
+        new Set(SOURCE_EDITS.map(([name]) => name)).size === originals.length
+    "#;
+    let ended = exec(&[&(glue.replace("\nexport ", "\n") + code)]).await;
+    assert_eq!(ended.out, "true\n", "{ended:?}");
+}

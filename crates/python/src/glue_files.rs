@@ -124,6 +124,7 @@ const FILES: &[(&str, &str)] = embed![
     "randomness.js",
     "recursion.js",
     "scheduler.js",
+    "source_edits.js",
     "strftime.js",
     "symbols.js",
     "time_zones.js",

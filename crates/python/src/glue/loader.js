@@ -6,37 +6,11 @@ import { constants, readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
 import { replaceTimeFunctions } from "./local_time.js";
 import { currentFrameIndex } from "./location.js";
+import { editSource } from "./source_edits.js";
 import { installTimeZones } from "./time_zones.js";
 
 /** Libraries keep their caches here, because the home directory is the workspace. */
 const CACHE_DIRECTORY = "/var/cache";
-
-/**
- * Pyodide takes any suspended call with the same stack address for the one that resumes, and drops its C stack unsaved
- * (pyodide/pyodide#6421). With these edits, the resuming call leaves the list by identity, and the others are saved.
- */
-const STACK_CORRECTIONS = [
-  ["stackStates.at(-1).stop<stop){", "stackStates.at(-1).stop<=stop){"],
-  ["restore(){let total=evictStackUpTo(", "restore(){stackStates=stackStates.filter(state=>state!==this);let total=evictStackUpTo("],
-  // For `hideEvictedFrames`.
-  ["stackState=new StackState;", "stackState=new Module.StackState;"],
-];
-
-/**
- * After loading a library, Emscripten looks for unresolved symbols among all that it has ever seen. It also throws an
- * error, with a stack trace, to classify each exported variable. A package of 80 libraries spent seconds on both.
- */
-const LINKER_OPTIMIZATIONS = [
-  ["var GOT={};", "var GOT={};var pendingSymbols=new Map;"],
-  ["mutable:true},-1)}", "mutable:true},-1);pendingSymbols.set(symName,rtn)}"],
-  ["of Object.entries(GOT)){if(entry.value==-1){", "of pendingSymbols){if(entry.value!=-1){pendingSymbols.delete(symName)}else{"],
-  [
-    "for(var e in exports){relocated[e]=relocateExport(e,exports[e])}",
-    'var {stackTraceLimit}=Error;Reflect.set(Error,"stackTraceLimit",undefined);' +
-      "try{for(var e in exports){relocated[e]=relocateExport(e,exports[e])}}" +
-      'finally{Reflect.set(Error,"stackTraceLimit",stackTraceLimit)}',
-  ],
-];
 
 /**
  * The garbage collector walks the frames of suspended calls, and some of their links are on the C stack, which another
@@ -64,12 +38,7 @@ function hideEvictedFrames(module) {
 
 /** Evaluates Emscripten's module with the corrections, and returns its default export. @param {string} path */
 function loadCorrectedModule(path) {
-  let source = readFileSync(path, "utf8");
-  for (const [original, replacement] of [...STACK_CORRECTIONS, ...LINKER_OPTIMIZATIONS, ["export default ", "return "]]) {
-    const parts = source.split(original);
-    if (parts.length !== 2) throw new Error("pyodide.asm.mjs differs from the supported version; supply an unmodified copy of Pyodide");
-    source = parts.join(replacement);
-  }
+  const source = editSource(readFileSync(path, "utf8"));
   const url = `file://${path}`;
   return new Function(`"use strict";${source.replaceAll("import.meta.url", JSON.stringify(url))}\n//# sourceURL=${url}`)();
 }

@@ -51,6 +51,7 @@ pub(super) fn finish_command(
     }
     // The code did not run or its outcome is unknown, so this does not count as a failure of the code.
     if let Some(error) = &reply.error
+        && !error.is_thrown_cancellation()
         && !(is_bound_by_own_quota && has_exceeded_storage(task, execution, error.code))
         && (is_transient(error.code)
             || is_node_failure(error.code)

@@ -105,16 +105,12 @@ pub(super) fn has_question(task: &TaskRecord) -> Result<bool, super::Error> {
     Ok(asks.any(|ask| !ask.question.is_empty()) && !super::record::status(task)?.is_final())
 }
 
-/// Reports the exception with which a cancellation ends a program as that cancellation. An error of the clean-up stays.
+/// A commit, and a release up to 0.7.0, store a cancellation as the exception that ended the program.
 pub(super) fn report_cancellation(task: &mut super::Task) {
     if task.status == super::TaskStatus::Cancelled
         && let Some(report) = &mut task.report
-        && let Some(error) = &mut report.error
-        && error.code == ErrorCode::ScriptError
-        && matches!(error.name.as_str(), "AbortError" | "CancelledError")
     {
-        error.code = ErrorCode::Cancelled;
-        report.status = Status::Cancelled;
+        report.report_cancellation();
     }
 }
 
@@ -126,7 +122,9 @@ pub(super) fn warn_of_skipped_cleanup(task: &mut super::Task) {
     }
     let warning = SKIPPED_CLEANUP_WARNING.to_owned();
     let status = match &task.report {
-        Some(report) if report.warnings.contains(&warning) => return,
+        Some(report) if report.warnings.contains(&warning) || report.is_thrown_cancellation() => {
+            return;
+        }
         // Engines up to 0.4.0 report this error if a cancellation meets a wait for a timer.
         Some(report)
             if task.status == super::TaskStatus::Cancelled

@@ -46,6 +46,16 @@ impl ExecutionError {
         }
     }
 
+    /// Whether this is the exception with which a cancellation has ended a durable program. The code has then run to its
+    /// end, unlike that of an execution that the node has stopped.
+    pub fn is_thrown_cancellation(&self) -> bool {
+        self.code == ErrorCode::Cancelled && self.has_cancellation_name()
+    }
+
+    pub(super) fn has_cancellation_name(&self) -> bool {
+        matches!(self.name.as_str(), "AbortError" | "CancelledError")
+    }
+
     /// The short form that a task's record stores for a failed attempt.
     pub fn task_failure(&self) -> TaskFailure {
         task_failure(self.code, &format!("{}: {}", self.name, self.message))
@@ -78,13 +88,21 @@ struct ExecutionErrorWire {
     /// The named parts of `hint`. Replies of 0.7.0 and earlier have none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     hint_names: Vec<NamedSpan>,
+    /// Marks a thrown cancellation. Its `code` is `script_error`, because 0.7.0 retries a task after `cancelled`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_cancellation: bool,
 }
 
 impl From<ExecutionError> for ExecutionErrorWire {
     fn from(error: ExecutionError) -> Self {
+        let is_cancellation = error.is_thrown_cancellation();
         let (hint, hint_names) = error.hint.map(Hint::into_stored).unzip();
         Self {
-            code: error.code,
+            code: match is_cancellation {
+                true => ErrorCode::ScriptError,
+                false => error.code,
+            },
+            is_cancellation,
             name: error.name,
             message: error.message,
             stack: error.stack,
@@ -101,7 +119,10 @@ impl From<ExecutionErrorWire> for ExecutionError {
     fn from(wire: ExecutionErrorWire) -> Self {
         let exact = wire.exact_code.as_deref().and_then(ErrorCode::from_text);
         Self {
-            code: exact.unwrap_or(wire.code),
+            code: match wire.is_cancellation {
+                true => ErrorCode::Cancelled,
+                false => exact.unwrap_or(wire.code),
+            },
             name: wire.name,
             message: wire.message,
             stack: wire.stack,

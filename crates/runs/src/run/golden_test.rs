@@ -82,6 +82,13 @@ fn wire_and_commit_formats_are_stable() {
 }
 
 #[test]
+fn a_thrown_cancellation_is_a_script_error_for_the_previous_release() {
+    let error = r#"{"code":"script_error","name":"AbortError","message":"m","stack":null,"line":null,"column":null,"hint":null,"is_cancellation":true}"#;
+    let error = assert_round_trips::<ExecutionError>(error);
+    assert_eq!(error.code, ErrorCode::Cancelled);
+}
+
+#[test]
 fn a_hint_is_stored_as_its_sentence_beside_its_names() {
     let error = r#"{"code":"timeout","name":"E","message":"m","stack":null,"line":null,"column":null,"hint":"wait, or raise `timeout_ms`""#;
     let unnamed = assert_round_trips::<ExecutionError>(&format!("{error}}}"));

@@ -429,7 +429,10 @@ impl ExecutionRecord {
             if let Some(streams) = state.streams.take().filter(|_| has_run) {
                 streams.attach(&mut end.reply);
             }
-            if has_run && self.context.cleanup.is_skipped_by(end.reply.status) {
+            if has_run
+                && self.context.cleanup.is_skipped_by(end.reply.status)
+                && !end.reply.is_thrown_cancellation()
+            {
                 end.reply
                     .warnings
                     .push(super::SKIPPED_CLEANUP_WARNING.to_owned());

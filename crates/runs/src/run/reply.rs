@@ -214,6 +214,24 @@ impl StoredReply {
         }
     }
 
+    /// For the reply of a cancelled program: reports the exception with which the cancellation has ended it as that
+    /// cancellation. An error of its clean-up stays.
+    pub fn report_cancellation(&mut self) {
+        if let Some(error) = &mut self.error
+            && error.code == ErrorCode::ScriptError
+            && error.has_cancellation_name()
+        {
+            error.code = ErrorCode::Cancelled;
+            self.status = Status::Cancelled;
+        }
+    }
+
+    /// Whether a program has ended with the exception of its cancellation, and so has run its clean-up.
+    pub fn is_thrown_cancellation(&self) -> bool {
+        let error = self.error.as_ref();
+        error.is_some_and(ExecutionError::is_thrown_cancellation)
+    }
+
     /// Whether the output was truncated.
     pub fn is_output_truncated(&self) -> bool {
         let differs = self.output_bytes != self.output.len() as u64;

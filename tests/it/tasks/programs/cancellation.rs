@@ -27,6 +27,49 @@ async fn cancel(fixture: &ProgramFixture, id: &str) -> Value {
 }
 
 #[tokio::test]
+async fn the_run_of_a_cancelled_task_is_cancelled_and_is_not_repeated() {
+    let fixture = ProgramFixture::single_node().await;
+    for (session, cleanup, status, code) in [
+        (None, "", "cancelled", "cancelled"),
+        (Some("s"), "", "cancelled", "cancelled"),
+        (None, "null.undo", "failed", "script_error"),
+    ] {
+        let program = format!("try {{ await signal('go') }} finally {{ {cleanup} }}");
+        let id = fixture
+            .create(json!({"code": program, "session": session}))
+            .await;
+        fixture.wait_until_parked(&id).await;
+        let report = cancel(&fixture, &id).await;
+        assert_eq!(report["error"]["code"], code, "{report}");
+        let task = fixture.get(&format!("/api/tasks/{id}")).await;
+        assert!(!task.to_string().contains("`finally`"), "{task}");
+
+        let run_id = task["execution_id"].as_str().expect("an execution");
+        let run = fixture
+            .get(&format!("/api/executions/{run_id}?wait_ms=10000"))
+            .await;
+        assert_eq!(
+            [&run["status"], &run["error"]["code"]],
+            [status, code],
+            "{run}"
+        );
+        assert!(!run.to_string().contains("`finally`"), "{run}");
+        let listed = fixture
+            .get(&format!("/api/executions?status={status}"))
+            .await;
+        assert_eq!(listed["executions"][0]["execution_id"], run_id, "{listed}");
+        // One execution has parked the program, and one has ended it.
+        let listed = fixture.get("/api/executions").await;
+        let runs = listed["executions"].as_array().expect("a list").iter();
+        assert_eq!(
+            runs.filter(|run| run["task_id"] == id).count(),
+            2,
+            "{listed}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn combinators_pass_a_cancellation_on() {
     let fixture = ProgramFixture::single_node().await;
     let waits = [

@@ -368,7 +368,10 @@ impl Program<'_> {
                 self.step(*attempt, reply, paused, &workspace).boxed().await
             }
             (attempt, _) => {
-                let end = self.end(attempt.ok(), reply, &workspace).boxed().await?;
+                let mut end = self.end(attempt.ok(), reply, &workspace).boxed().await?;
+                if self.pending_calls.table().is_cancelling() {
+                    end.reply.report_cancellation();
+                }
                 Ok(ControlFlow::Break(ExecutionEnd {
                     duration: Some(ended.duration),
                     ..end

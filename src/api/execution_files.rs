@@ -15,7 +15,7 @@ use sessions::Point;
 use super::Problem;
 use super::executions::execution_id;
 use super::openapi::problems;
-use super::sessions::point;
+use super::session_history::point;
 
 problems! {
     FileProblems: ExecutionNotFound ExecutionLost FileNotFound NodeUnreachable NotMember;

@@ -15,7 +15,7 @@ use utoipa_axum::routes;
 use wire::VariableListBody;
 
 use super::openapi::problems;
-use super::sessions::{DiffProblems, point};
+use super::session_history::{DiffProblems, point};
 use super::{Problem, input};
 
 problems! {

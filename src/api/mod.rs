@@ -54,6 +54,7 @@ mod proxy;
 mod public_url;
 mod revocable_body;
 mod session_creation;
+mod session_history;
 mod session_id;
 mod sessions;
 mod survey;

@@ -1,4 +1,4 @@
-//! The `/api/sessions` routes: inspecting, resetting, exporting and deleting sessions.
+//! The `/api/sessions` routes: listing, resetting, exporting and deleting sessions.
 
 use axum::Json;
 use axum::body::Body;
@@ -9,16 +9,15 @@ use axum::response::{IntoResponse as _, Response};
 use common::audit::AuditNote;
 use common::caller::{Caller, Role};
 use futures::TryStreamExt as _;
-use runs::files::{DiffRequest, PatchRequest};
 use serde::Deserialize;
 use service::Services;
-use sessions::{Error, Point, SessionQuery, Sessions};
+use sessions::{Error, SessionQuery, Sessions};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use wire::{
-    CommitListBody, HandOverBody, LEFT_HEAP, PurgeBody, PurgeReportBody, ReflogBody,
-    RenameSessionBody, ResetSessionBody, SessionBody, SessionDiffBody, SessionListBody,
+    HandOverBody, LEFT_HEAP, PurgeBody, PurgeReportBody,
+    RenameSessionBody, ResetSessionBody, SessionBody, SessionListBody,
 };
 
 use super::Problem;
@@ -29,8 +28,6 @@ problems! {
     ReadProblems: InvalidRequest SessionsOff SessionNotFound HeapNotFound HeapDamaged Unavailable NotMember NoLeader Lagging;
     WriteProblems: InvalidRequest InvalidJson BodyTooLarge SessionsOff SessionNotFound SessionExists HeapNotFound
         HeapMismatch EngineUnavailable EngineSuspended QuotaExceeded OlderMember NotMember NoLeader Lagging Overloaded DiskFull OutcomeUnknown;
-    DiffProblems: InvalidRequest SessionsOff SessionNotFound HeapNotFound HeapDamaged HeapTooLarge EngineUnavailable EngineSuspended
-        Unavailable QueueFull QuotaExceeded NotMember NoLeader Lagging;
     PurgeProblems: InvalidRequest InvalidJson BodyTooLarge SessionsOff OlderMember Unavailable NotMember NoLeader Lagging
         Overloaded DiskFull OutcomeUnknown;
     ImportProblems: InvalidRequest SessionsOff SessionExists EngineUnavailable EngineSuspended HeapTooLarge NotDurable Unavailable
@@ -42,9 +39,7 @@ pub fn routes() -> OpenApiRouter<Services> {
     OpenApiRouter::default()
         .routes(routes!(list))
         .routes(routes!(get, delete))
-        .routes(routes!(log))
-        .routes(routes!(reflog))
-        .routes(routes!(diff))
+        .merge(super::session_history::routes())
         .routes(routes!(reset))
         .routes(routes!(rename))
         .routes(routes!(purge))
@@ -54,10 +49,6 @@ pub fn routes() -> OpenApiRouter<Services> {
 }
 
 const LIST_LIMIT: usize = 100;
-const LOG_LIMIT: usize = 20;
-/// Maximum number of files in a diff, and maximum total size of their unified diffs.
-const DIFF_FILES_MAX: usize = 10_000;
-const PATCH_BYTES_MAX: usize = 4 << 20;
 
 /// Query parameters for listing sessions.
 #[derive(Debug, Default, Deserialize, IntoParams)]
@@ -90,23 +81,6 @@ pub struct ListQuery {
 enum SessionOrder {
     Name,
     Recent,
-}
-
-/// Query parameters for reading a session's history.
-#[derive(Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct LogQuery {
-    /// Where the first page starts: `head`, a heap, or a run number. Cannot be combined with `cursor`.
-    from: Option<String>,
-    /// The `next_cursor` of the previous page.
-    cursor: Option<String>,
-    /// Maximum number of runs to return (default 20, at most 1000).
-    #[param(minimum = 1, maximum = 1000)]
-    limit: Option<usize>,
-    /// Include the results that are images.
-    #[serde(default)]
-    pictures: bool,
 }
 
 /// List sessions.
@@ -156,133 +130,6 @@ pub async fn get(
 ) -> Result<Json<SessionBody>, Problem> {
     let info = sessions(&state)?.info(&caller, &name).await?;
     Ok(Json(info.into()))
-}
-
-/// Read a session's history.
-///
-/// Lists runs with their code and reply, newest first. You can run from, fork from or reset to any heap in the
-/// history.
-#[utoipa::path(
-    get,
-    path = "/api/sessions/{name}/log",
-    operation_id = "sessionLog",
-    tag = "sessions",
-    params(("name" = String, Path, description = "The session name, with `/` encoded as `%2F`"), LogQuery),
-    responses((status = 200, description = "A page of the history", body = CommitListBody), ReadProblems)
-)]
-pub async fn log(
-    State(state): State<Services>,
-    caller: Caller,
-    Path(name): Path<String>,
-    uri: Uri,
-) -> Result<Json<CommitListBody>, Problem> {
-    let query: LogQuery = input::query(&uri)?;
-    let sessions = sessions(&state)?;
-    let (field, start) = match (query.from, query.cursor) {
-        (Some(_), Some(_)) => {
-            return Err(Problem::from(wire::ValidationError::Both {
-                field: "from",
-                other: "cursor",
-            }));
-        }
-        (from, None) => ("from", from),
-        (None, cursor) => ("cursor", cursor),
-    };
-    let from = point(sessions, &caller, field, start).await?;
-    let limit = query.limit.unwrap_or(LOG_LIMIT);
-    let page = sessions.log(&caller, &name, from.unwrap_or(Point::Head), limit);
-    let page = page.await?;
-    Ok(Json(CommitListBody::new(page, query.pictures)?))
-}
-
-/// Query parameters for reading a session's reflog.
-#[derive(Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct ReflogQuery {
-    /// The `next_cursor` of the previous page.
-    #[param(value_type = Option<String>)]
-    cursor: Option<u64>,
-    /// Maximum number of heaps to return (default 20, at most 1000).
-    #[param(minimum = 1, maximum = 1000)]
-    limit: Option<usize>,
-}
-
-/// List a session's former heads.
-///
-/// Lists the heaps that the session was at before it was reset, deleted or replaced, newest first. You can return to
-/// these heaps for as long as unreferenced heaps are retained (`--heap-ttl-secs`).
-#[utoipa::path(
-    get,
-    path = "/api/sessions/{name}/reflog",
-    operation_id = "sessionReflog",
-    tag = "sessions",
-    params(("name" = String, Path, description = "The current or former name, with `/` encoded as `%2F`"), ReflogQuery),
-    responses((status = 200, description = "The session's former heads", body = ReflogBody), ReadProblems)
-)]
-pub async fn reflog(
-    State(state): State<Services>,
-    caller: Caller,
-    Path(name): Path<String>,
-    uri: Uri,
-) -> Result<Json<ReflogBody>, Problem> {
-    let query: ReflogQuery = input::query(&uri)?;
-    let limit = query.limit.unwrap_or(LOG_LIMIT);
-    let page = sessions(&state)?.reflog(&caller, &name, query.cursor, limit);
-    let (left, next) = page.await?;
-    Ok(Json(ReflogBody::new(left, next)))
-}
-
-/// Query parameters that select the two states to compare.
-#[derive(Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-pub struct DiffQuery {
-    /// The first state: `head`, a heap hash (64 hex digits, or a prefix), a run number (0 is the start), or
-    /// the name of another session. Default: the parent of the second state, or `head` if that is another session.
-    from: Option<String>,
-    /// The second state. Default: `head`.
-    to: Option<String>,
-    /// Compare only the files in this file, directory or glob pattern, such as `src` or `*.{py,md}`, and no variables.
-    path: Option<String>,
-    /// Include a patch for `git apply` for each file of up to 1 MiB, with at most 4 MiB of patches in total.
-    #[serde(default)]
-    patch: bool,
-}
-
-/// Compare two states of a session.
-///
-/// Lists the variables that differ: properties of the global object, and `let`, `const` and `class` declarations.
-/// Values are compared with everything that they refer to, and `partly_compared` names those for which that is not
-/// possible. Also lists up to 10,000 files in `/workspace` and `/tmp` that were added, changed or removed. Neither state
-/// is modified.
-#[utoipa::path(
-    get,
-    path = "/api/sessions/{name}/diff",
-    operation_id = "diffSession",
-    tag = "sessions",
-    params(("name" = String, Path, description = "The session name, with `/` encoded as `%2F`"), DiffQuery),
-    responses((status = 200, description = "The differences", body = SessionDiffBody), DiffProblems)
-)]
-pub async fn diff(
-    State(state): State<Services>,
-    caller: Caller,
-    Path(name): Path<String>,
-    uri: Uri,
-) -> Result<Json<SessionDiffBody>, Problem> {
-    let query: DiffQuery = input::query(&uri)?;
-    let request = DiffRequest {
-        from: query.from,
-        to: query.to,
-        files_max: DIFF_FILES_MAX,
-        path: query.path,
-        patches: query.patch.then_some(PatchRequest {
-            bytes_max: PATCH_BYTES_MAX,
-            includes_binary: true,
-        }),
-    };
-    let diff = Box::pin(state.files.diff(&caller, &name, request));
-    Ok(Json(diff.await?.into()))
 }
 
 /// Reset a session to an earlier state or any other heap.
@@ -491,22 +338,6 @@ pub async fn import(
     Ok((StatusCode::CREATED, Json(info.into())))
 }
 
-/// Parses a query parameter as a point in a session's history, expanding an abbreviated heap hash.
-pub(super) async fn point(
-    sessions: &Sessions,
-    caller: &Caller,
-    field: &str,
-    text: Option<String>,
-) -> Result<Option<Point>, Problem> {
-    let Some(mut text) = text else {
-        return Ok(None);
-    };
-    sessions.complete_point(caller, &mut text).await?;
-    let point = text.parse::<Point>();
-    let point = point.map_err(|error| Problem::invalid(field, error.to_string()))?;
-    Ok(Some(point))
-}
-
-fn sessions(state: &Services) -> Result<&Sessions, Error> {
+pub(super) fn sessions(state: &Services) -> Result<&Sessions, Error> {
     state.sessions.as_ref().ok_or(Error::Off)
 }

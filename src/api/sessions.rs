@@ -16,8 +16,8 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use wire::{
-    HandOverBody, LEFT_HEAP, PurgeBody, PurgeReportBody,
-    RenameSessionBody, ResetSessionBody, SessionBody, SessionListBody,
+    HandOverBody, LEFT_HEAP, PurgeBody, PurgeReportBody, RenameSessionBody, ResetSessionBody,
+    SessionBody, SessionListBody,
 };
 
 use super::Problem;

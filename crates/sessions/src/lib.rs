@@ -78,6 +78,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use base::jobs::Jobs;
 use cluster::node::Cluster;
 use common::config::Config;
 use common::fair_semaphore::FairSemaphore;
@@ -163,7 +164,8 @@ struct Inner {
     closed_ports: ownership::closed_ports::ClosedPorts,
     heap_cache: Arc<HeapCache>,
     history_packs: PackCache,
-    /// Stops the loops in `tasks`.
+    jobs: Jobs,
+    /// Cancelled when the service closes.
     stop: CancellationToken,
     /// The log index of this node's latest commit.
     committed: AtomicU64,
@@ -217,10 +219,12 @@ impl Sessions {
             warm_mb = config.warm_mb_max,
             "limits of warm sessions"
         );
+        let jobs = cluster.jobs().new_group();
         let inner = Arc::new(Inner {
             history_packs: PackCache::new(blobs.clone()),
             stop: CancellationToken::new(),
             heap_cache: HeapCache::start(
+                &jobs,
                 scratch.clone(),
                 cache_bytes,
                 system.cached_heaps_max(),
@@ -259,25 +263,21 @@ impl Sessions {
             inspections: FairSemaphore::new(history::inspect::INSPECTIONS_MAX),
             extractions: FairSemaphore::new(history::inspect::extractions_max()),
             peer_inspections: FairSemaphore::new(history::inspect::INSPECTIONS_MAX),
+            jobs,
             tasks: TaskTracker::new(),
         });
         restore::renewals::Renewals::start(&inner);
         TemplatePool::start(&inner);
-        let deleted = inner.cluster.state().subscribe_session_deletions();
-        let loops = futures::future::join4(
-            memory_pressure::run(Arc::downgrade(&inner), inner.memory.watch_shortfall()),
-            stopped_engines::run(
-                Arc::downgrade(&inner),
-                inner.cluster.state().watch_engines(),
-            ),
-            deletions::run(Arc::downgrade(&inner), deleted),
-            trim::run(Arc::downgrade(&inner), history, heap_ttl, inspection_limits),
-        );
-        let loops = inner.stop.clone().run_until_cancelled_owned(loops);
-        let loops = inner.tasks.track_future(loops);
-        inner.cluster.jobs().spawn("session upkeep", async move {
-            loops.await;
-        });
+        let (jobs, state) = (&inner.jobs, inner.cluster.state());
+        let shortfall = inner.memory.watch_shortfall();
+        let evictions = memory_pressure::run(Arc::downgrade(&inner), shortfall);
+        jobs.spawn("eviction of sessions", evictions);
+        let engine_stops = stopped_engines::run(Arc::downgrade(&inner), state.watch_engines());
+        jobs.spawn("sessions of stopped engines", engine_stops);
+        let deletions = deletions::run(Arc::downgrade(&inner), state.subscribe_session_deletions());
+        jobs.spawn("deleted sessions", deletions);
+        let trims = trim::run(Arc::downgrade(&inner), history, heap_ttl, inspection_limits);
+        jobs.spawn("history trimming", trims);
         let weak = Arc::downgrade(&inner);
         inner.cluster.set_sessions_in_use(move || {
             let inner = weak.upgrade();
@@ -313,7 +313,9 @@ impl Sessions {
         self.inner.tasks.close();
         self.inner.heap_cache.close();
         self.inner.templates.close();
-        self.inner.warm.renewals.close().await;
+        self.inner.warm.renewals.close();
+        // Afterwards, no loop holds a session lock.
+        self.inner.jobs.stop().await;
         self.inner.warm.close().await;
         // An image may still be in progress. Images are optional, so wait only briefly.
         let _ = tokio::time::timeout(Duration::from_secs(2), self.inner.tasks.wait()).await;

@@ -11,7 +11,6 @@ use common::config::TemplatesConfig;
 use common::util::error_chain::error_chain;
 use lru::LruCache;
 use supervisor::{EngineId, Language, RunRequest, TemplateWorkers};
-use tokio_util::sync::CancellationToken;
 
 use super::eviction::{Candidate, Shortage};
 use super::metrics::TemplateMetrics;
@@ -26,7 +25,6 @@ pub(super) struct TemplatePool {
     warm: Mutex<WarmTemplates>,
     loading: HeapLocks,
     metrics: TemplateMetrics,
-    stop: CancellationToken,
 }
 
 fn memory_bytes(warm: &WarmTemplates) -> u64 {
@@ -42,7 +40,6 @@ impl TemplatePool {
             warm: Mutex::new(LruCache::unbounded()),
             loading: HeapLocks::default(),
             metrics,
-            stop: CancellationToken::new(),
         }
     }
 
@@ -57,17 +54,10 @@ impl TemplatePool {
                 inner.stop_unnamed_templates();
             }
         };
-        inner.tasks.spawn_boxed(
-            inner
-                .templates
-                .stop
-                .clone()
-                .run_until_cancelled_owned(watch),
-        );
+        inner.jobs.spawn("replaced templates", watch);
     }
 
     pub fn close(&self) {
-        self.stop.cancel();
         self.update(LruCache::clear);
     }
 

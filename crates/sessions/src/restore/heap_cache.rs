@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use base::erased::{self, spawn_blocking};
+use base::erased::spawn_blocking;
+use base::jobs::Jobs;
 use cluster::node::{Cluster, DiskLevel};
 use common::caller::Owner;
 use common::util::error_chain::error_chain;
@@ -56,6 +57,7 @@ struct CachedHeap {
 impl HeapCache {
     /// Starts a cache in `directory` that is cleared whenever disk space is low. The cache is disabled on tmpfs.
     pub fn start(
+        jobs: &Jobs,
         directory: PathBuf,
         bytes_max: u64,
         files_max: usize,
@@ -76,7 +78,7 @@ impl HeapCache {
             stop: CancellationToken::new(),
         });
         let disk_checks = disk_check_loop(Arc::downgrade(&cache), cluster, metrics);
-        erased::spawn(cache.stop.clone().run_until_cancelled_owned(disk_checks));
+        jobs.spawn("heap cache", disk_checks);
         cache
     }
 

@@ -5,13 +5,12 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use base::erased::{self, TrackerExt as _};
+use base::erased::TrackerExt as _;
 use common::util::error_chain::error_chain;
 use process_image::layout::PAGE;
 use process_image::{Extents, StateId};
 use supervisor::session::{HeapFile, RemapUrgency, StateSource};
 use tokio::sync::Notify;
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::warm::{Slot, WarmProcess};
@@ -29,7 +28,6 @@ pub struct Renewals {
     requests: Mutex<Vec<RenewalRequest>>,
     wakeup: Arc<Notify>,
     stop: CancellationToken,
-    task: Mutex<Option<JoinHandle<()>>>,
 }
 
 struct RenewalRequest {
@@ -45,12 +43,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Renewals {
     /// Starts the background task, which stops with the session service.
     pub(crate) fn start(inner: &Arc<Inner>) {
-        let renewals = &inner.warm.renewals;
-        let (wakeup, stop) = (Arc::clone(&renewals.wakeup), renewals.stop.clone());
-        let task = stop.run_until_cancelled_owned(renew_loop(Arc::downgrade(inner), wakeup));
-        *lock(&renewals.task) = Some(erased::spawn(async {
-            task.await;
-        }));
+        let wakeup = Arc::clone(&inner.warm.renewals.wakeup);
+        let renewals = renew_loop(Arc::downgrade(inner), wakeup);
+        inner.jobs.spawn("heap renewal", renewals);
     }
 
     /// Queues a session whose run has just ended.
@@ -64,13 +59,9 @@ impl Renewals {
         }
     }
 
-    /// Stops the background task. On return, the task holds no session lock.
-    pub async fn close(&self) {
+    /// Abandons a remap in progress, whose thread would outlive the background task.
+    pub fn close(&self) {
         self.stop.cancel();
-        let task = lock(&self.task).take();
-        if let Some(task) = task {
-            drop(task.await);
-        }
     }
 }
 

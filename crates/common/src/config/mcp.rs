@@ -86,8 +86,7 @@ fn text_or_file(flag: &'static str, value: Option<&str>) -> Result<Option<String
     match value.and_then(|value| value.strip_prefix('@')) {
         None => Ok(value.map(str::to_owned)),
         Some(escaped) if escaped.starts_with('@') => Ok(Some(escaped.to_owned())),
-        Some(path) => std::fs::read(path)
-            .and_then(|bytes| text::decode_owned(bytes).map_err(std::io::Error::other))
+        Some(path) => text::read_file(path.as_ref())
             .map(Some)
             .map_err(|source| Error::TextFile {
                 flag,

@@ -1,8 +1,18 @@
-//! Decodes text in the encodings that editors commonly write: UTF-8 and UTF-16, with or without a byte-order mark.
+//! Decodes text that must be read exactly: UTF-8, or UTF-16 with a byte order mark.
 //!
-//! Request bodies, files and standard input are all decoded here.
+//! Request bodies, code, configuration files and standard input are all decoded here. [`super::file_text`] reads the
+//! files that are only shown or edited, for which a guess is better than an error.
 
 use std::borrow::Cow;
+use std::io;
+use std::path::Path;
+
+use encoding_rs::{Encoding, UTF_8};
+
+use super::file_text::is_binary;
+
+/// How much of the start must be free of NUL characters. Code may have them later, in its strings.
+const SNIFFED_BYTES: usize = 4;
 
 /// The bytes are not text in a supported encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -19,38 +29,33 @@ pub enum NotText {
         /// The 1-based line number of that byte.
         line: usize,
     },
-    /// The text starts as UTF-16 but is not valid UTF-16.
+    /// The text has the byte order mark of UTF-16, but is cut off or has half of a surrogate pair.
     #[error(
-        "the text starts as UTF-16 but is invalid at byte {position}: save it as UTF-8 and send it again"
+        "the text starts as UTF-16 but has an incomplete character: save it as UTF-8 and send it again"
     )]
-    Utf16 {
-        /// The 0-based offset of the first invalid byte.
-        position: usize,
-    },
-    /// UTF-32, which is unsupported because no editor writes it by default.
-    #[error("the text is UTF-32: save it as UTF-8 and send it again")]
-    Utf32,
+    Utf16,
+    /// The start has a NUL character. Such text is often valid UTF-8, and a secret would get another value.
+    #[error(
+        "the text is binary, UTF-32, or UTF-16 without a byte order mark: save it as UTF-8 and send it again"
+    )]
+    Binary,
 }
 
-/// Decodes text and removes its byte-order mark.
+/// Decodes text and removes its byte order mark.
 ///
 /// # Errors
 /// The bytes are neither valid UTF-8 nor valid UTF-16.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
-    match bytes {
-        [0xFF, 0xFE, 0, 0, ..] | [0, 0, 0xFE, 0xFF, ..] => Err(NotText::Utf32),
-        [0xFF, 0xFE, rest @ ..] => utf16(rest, 2, u16::from_le_bytes).map(Cow::Owned),
-        [0xFE, 0xFF, rest @ ..] => utf16(rest, 2, u16::from_be_bytes).map(Cow::Owned),
-        // Code and JSON start with non-zero ASCII bytes, so a zero here indicates UTF-16 without a byte-order mark.
-        [1..=0x7F, 0, ..] => utf16(bytes, 0, u16::from_le_bytes).map(Cow::Owned),
-        [0, 1..=0x7F, ..] => utf16(bytes, 0, u16::from_be_bytes).map(Cow::Owned),
-        _ => {
-            let bytes = bytes.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(bytes);
-            let text = std::str::from_utf8(bytes);
-            text.map(Cow::Borrowed)
-                .map_err(|error| not_utf8(bytes, error.valid_up_to()))
-        }
+    if is_binary(&bytes[..bytes.len().min(SNIFFED_BYTES)]) {
+        return Err(NotText::Binary);
     }
+    let (encoding, mark_bytes) = Encoding::for_bom(bytes).unwrap_or((UTF_8, 0));
+    let bytes = &bytes[mark_bytes..];
+    let text = encoding.decode_without_bom_handling_and_without_replacement(bytes);
+    text.ok_or_else(|| match encoding == UTF_8 {
+        true => not_utf8(bytes, Encoding::utf8_valid_up_to(bytes)),
+        false => NotText::Utf16,
+    })
 }
 
 /// Like [`decode`], but reuses the buffer where possible.
@@ -71,10 +76,18 @@ pub fn decode_owned(bytes: Vec<u8>) -> Result<String, NotText> {
 ///
 /// # Errors
 /// Reading fails, or the bytes are neither valid UTF-8 nor valid UTF-16.
-pub fn read(mut reader: impl std::io::Read) -> std::io::Result<String> {
+pub fn read(mut reader: impl io::Read) -> io::Result<String> {
     let mut bytes = Vec::new();
     reader.read_to_end(&mut bytes)?;
-    decode_owned(bytes).map_err(|error| std::io::Error::new(std::io::ErrorKind::InvalidData, error))
+    decode_owned(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+}
+
+/// Like [`read`], for a file.
+///
+/// # Errors
+/// Reading fails, or the bytes are neither valid UTF-8 nor valid UTF-16.
+pub fn read_file(path: &Path) -> io::Result<String> {
+    read(std::fs::File::open(path)?)
 }
 
 fn not_utf8(bytes: &[u8], position: usize) -> NotText {
@@ -83,21 +96,6 @@ fn not_utf8(bytes: &[u8], position: usize) -> NotText {
         byte: bytes.get(position).copied().unwrap_or_default(),
         position,
         line: 1 + before.iter().filter(|byte| **byte == b'\n').count(),
-    }
-}
-
-fn utf16(bytes: &[u8], offset: usize, unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let mut text = String::with_capacity(pairs.len());
-    let mut position = offset;
-    for character in char::decode_utf16(pairs.iter().map(|pair| unit(*pair))) {
-        let character = character.map_err(|_| NotText::Utf16 { position })?;
-        position += 2 * character.len_utf16();
-        text.push(character);
-    }
-    match rest {
-        [] => Ok(text),
-        _ => Err(NotText::Utf16 { position }),
     }
 }
 
@@ -119,8 +117,6 @@ mod tests {
             marked.as_bytes().to_vec(),
             in_utf16(&marked, u16::to_le_bytes),
             in_utf16(&marked, u16::to_be_bytes),
-            in_utf16(TEXT, u16::to_le_bytes),
-            in_utf16(TEXT, u16::to_be_bytes),
         ] {
             assert_eq!(decode(&bytes).as_deref(), Ok(TEXT));
             assert_eq!(decode_owned(bytes).as_deref(), Ok(TEXT));
@@ -137,11 +133,21 @@ mod tests {
             "byte 18 (0xFC, in line 2) is not UTF-8: save the text as UTF-8 and send it again"
         );
         let half = in_utf16("\u{FEFF}ab", u16::to_le_bytes);
-        assert_eq!(decode(&half[..5]), Err(NotText::Utf16 { position: 4 }));
-        assert_eq!(
-            decode(b"\xFF\xFEa\0\0\xD8b\0"),
-            Err(NotText::Utf16 { position: 4 })
-        );
-        assert_eq!(decode(b"\xFF\xFE\0\0a\0\0\0"), Err(NotText::Utf32));
+        assert_eq!(decode(&half[..5]), Err(NotText::Utf16));
+        assert_eq!(decode(b"\xFF\xFEa\0\0\xD8b\0"), Err(NotText::Utf16));
+    }
+
+    #[test]
+    fn refuses_utf32_and_unmarked_utf16() {
+        for bytes in [
+            in_utf16("secret", u16::to_le_bytes),
+            in_utf16("secret", u16::to_be_bytes),
+            in_utf16(TEXT, u16::to_le_bytes),
+            b"\xFF\xFE\0\0a\0\0\0".to_vec(),
+            b"\0\0\xFE\xFF\0\0\0a".to_vec(),
+        ] {
+            assert_eq!(decode(&bytes), Err(NotText::Binary), "{bytes:?}");
+        }
+        assert_eq!(decode(b"let s = '\0'").as_deref(), Ok("let s = '\0'"));
     }
 }

@@ -91,8 +91,7 @@ impl Credential {
 
 impl Npmrc {
     pub fn read(path: &Path, variables: Variables<'_>) -> Result<Self, PackagesError> {
-        let text = std::fs::read(path)
-            .and_then(|bytes| text::decode_owned(bytes).map_err(std::io::Error::other));
+        let text = text::read_file(path);
         let text = text
             .map(Zeroizing::new)
             .map_err(|source| PackagesError::Read {

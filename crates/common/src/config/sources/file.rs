@@ -19,8 +19,7 @@ const WITH_VALUE: [&str; 4] = [
 impl Settings {
     /// Reads settings from a TOML file. The keys are the flag names without the leading dashes, plus the tables.
     pub fn from_file(path: &Path) -> Result<Self, Error> {
-        let text = std::fs::read(path)
-            .and_then(|bytes| text::decode_owned(bytes).map_err(std::io::Error::other));
+        let text = text::read_file(path);
         let text = text.map(Zeroizing::new).map_err(|source| Error::Read {
             path: path.to_owned(),
             source,

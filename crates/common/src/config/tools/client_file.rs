@@ -80,9 +80,7 @@ fn input_default(input: &Value) -> Option<(String, SecretText)> {
 }
 
 fn parse(path: &Path) -> Result<Value, String> {
-    let bytes = std::fs::read(path).map_err(|error| error.to_string())?;
-    let text = text::decode_owned(bytes).map_err(|error| error.to_string())?;
-    let text = Zeroizing::new(text);
+    let text = Zeroizing::new(text::read_file(path).map_err(|error| error.to_string())?);
     if path
         .extension()
         .is_some_and(|extension| extension == "toml")

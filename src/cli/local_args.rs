@@ -56,9 +56,7 @@ impl LocalArgs {
         let allow_net = options.allow_net.take();
         Allowlists::check_tools(options.allow_tools.as_deref())
             .map_err(|error| anyhow!("--allow-tools: {error}"))?;
-        let file = self.config.as_deref().map(Settings::from_file);
-        let file = file.transpose()?.unwrap_or_default();
-        let settings = Settings {
+        let from_flags = |file: &Settings| Settings {
             runs_max: Some(1),
             runs_ready: Some(1),
             // A debug build would otherwise verify the whole memory after each input of the REPL.
@@ -78,8 +76,10 @@ impl LocalArgs {
             npm_hosts: self.packages.npm_hosts.clone(),
             ..Settings::allowing(options.limits)
         };
-        let settings = settings.or(file.network_settings_only(allow_net));
-        let config = Config::new(settings, &Machine::read())?;
+        let config = Config::with_file(self.config.as_deref(), &|file| {
+            let settings = from_flags(&file).or(file.network_settings_only(allow_net.clone()));
+            Config::new(settings, &Machine::read())
+        })?;
         let package_warnings = config
             .packages
             .iter()

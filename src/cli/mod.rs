@@ -218,12 +218,11 @@ fn serve(mut args: ServeArgs, port_is_anybodys: bool) -> ExitCode {
 
 fn config(args: ServeArgs) -> Result<Config, common::config::Error> {
     environment::refuse_removed_variables()?;
-    let file = args
-        .config
-        .as_deref()
-        .map(Settings::from_file)
-        .transpose()?;
-    let mut settings = args.settings.or(file.unwrap_or_default());
+    Config::with_file(args.config.as_deref(), &|file| merged_config(&args, file))
+}
+
+fn merged_config(args: &ServeArgs, file: Settings) -> Result<Config, common::config::Error> {
+    let mut settings = args.settings.clone().or(file);
     // Without a port there is nobody to authenticate, so an inherited JWKS_URL is meant for another program.
     let has_port = settings.http_port.or(settings.sse_port).is_some();
     if !has_port && settings.auth.is_none() && settings.oauth_audience.is_none() {
@@ -232,7 +231,7 @@ fn config(args: ServeArgs) -> Result<Config, common::config::Error> {
     let server_files = settings.mcp_servers.clone().unwrap_or_default();
     let mut config = Config::new(settings, &Machine::read())?;
     if let Some(commands) = &mut config.commands {
-        commands.private_paths.extend(args.config);
+        commands.private_paths.extend(args.config.clone());
         commands.private_paths.extend(server_files);
     }
     config.mcp.check(&crate::mcp::tool_names())?;

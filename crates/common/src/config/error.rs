@@ -48,6 +48,14 @@ pub enum Error {
         /// The character and its line.
         cause: super::sources::lookalike::Lookalike,
     },
+    /// A value in the configuration file is refused because of a character that cannot be seen.
+    #[error("{}\n{cause}", refusal.to_string().trim_end())]
+    HiddenCharacter {
+        /// Why the value is refused.
+        refusal: Box<Error>,
+        /// The character and its line.
+        cause: super::sources::lookalike::Lookalike,
+    },
     /// A parse error after the file's first mention of a secret. The line is not quoted, because it may contain one.
     #[error(
         "the configuration file {} is not valid: line {line} (not shown, as it may contain a secret): {message}",

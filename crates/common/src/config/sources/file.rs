@@ -5,7 +5,7 @@ use std::path::Path;
 use zeroize::Zeroizing;
 
 use super::lookalike::{Lookalike, line_at};
-use crate::config::{Error, Settings};
+use crate::config::{Config, Error, Settings};
 use crate::util::text;
 
 /// Prefixes of the serde error messages that include the offending value.
@@ -19,12 +19,7 @@ const WITH_VALUE: [&str; 4] = [
 impl Settings {
     /// Reads settings from a TOML file. The keys are the flag names without the leading dashes, plus the tables.
     pub fn from_file(path: &Path) -> Result<Self, Error> {
-        let text = text::read_file(path);
-        let text = text.map(Zeroizing::new).map_err(|source| Error::Read {
-            path: path.to_owned(),
-            source,
-        })?;
-        toml::from_str(&text).map_err(|source| redacted_parse_error(path, &text, source))
+        parse(path, &read(path)?)
     }
 
     /// Keeps only the network, MCP server and package settings. If given, `allow_net` overrides the file's `allow-net`.
@@ -56,6 +51,57 @@ impl Settings {
             python_table: self.python_table,
             ..Self::default()
         }
+    }
+}
+
+impl Config {
+    /// Calls `build` with the settings of the file, if there is one. If a value is refused because of a character that
+    /// cannot be seen, the error names it. `build` is then called several times.
+    pub fn with_file(
+        path: Option<&Path>,
+        build: &dyn Fn(Settings) -> Result<Self, Error>,
+    ) -> Result<Self, Error> {
+        let Some(path) = path else {
+            return build(Settings::default());
+        };
+        let text = read(path)?;
+        build(parse(path, &text)?).map_err(|refusal| {
+            let message = refusal.to_string();
+            let is_refused_alike = |repaired: &str| match parse(path, repaired) {
+                Ok(settings) => build(settings).is_err_and(|error| error.to_string() == message),
+                Err(_) => true,
+            };
+            with_cause(refusal, Lookalike::in_value(&text, &is_refused_alike))
+        })
+    }
+}
+
+fn read(path: &Path) -> Result<Zeroizing<String>, Error> {
+    text::read_file(path)
+        .map(Zeroizing::new)
+        .map_err(|source| Error::Read {
+            path: path.to_owned(),
+            source,
+        })
+}
+
+fn parse(path: &Path, text: &str) -> Result<Settings, Error> {
+    toml::from_str(text).map_err(|source: toml::de::Error| {
+        let cause = source.span().and_then(|span| Lookalike::within(text, span));
+        match redacted_parse_error(path, text, source) {
+            explained @ Error::Lookalike { .. } => explained,
+            refusal => with_cause(refusal, cause),
+        }
+    })
+}
+
+fn with_cause(refusal: Error, cause: Option<Lookalike>) -> Error {
+    match cause {
+        Some(cause) => Error::HiddenCharacter {
+            refusal: Box::new(refusal),
+            cause,
+        },
+        None => refusal,
     }
 }
 
@@ -99,21 +145,40 @@ fn redacted_parse_error(path: &Path, text: &str, source: toml::de::Error) -> Err
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::Machine;
 
-    fn read(text: &str) -> Result<Settings, String> {
+    fn refusal(text: &str) -> String {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), text).unwrap();
-        Settings::from_file(file.path()).map_err(|error| error.to_string())
+        let machine = Machine::read();
+        let config = Config::with_file(Some(file.path()), &|settings| {
+            Config::new(settings, &machine)
+        });
+        config.map(drop).unwrap_err().to_string()
     }
 
     #[test]
     fn a_string_in_place_of_a_list_gets_an_example() {
-        let error = read("[net.a]\nhosts = \"a.example\"")
-            .map(drop)
-            .unwrap_err();
+        let error = refusal("[net.a]\nhosts = \"a.example\"");
         assert!(
             error.contains("line 2") && error.ends_with("[\"a\", \"b\"]"),
             "{error}"
         );
+    }
+
+    #[test]
+    fn names_a_hidden_character_only_in_the_refused_value() {
+        for (line, code) in [
+            ("sandbox = 'auto\u{A0}'", Some("U+00A0")),
+            ("bind-host = '\u{200B}127.0.0.1'", Some("U+200B")),
+            ("allow-packages = ['left\u{A0}pad']", Some("U+00A0")),
+            ("sandbox = 'other' # \u{A0}", None),
+            ("runs-max = 0 # \u{A0}", None),
+        ] {
+            let error = refusal(&format!("# a\u{A0}b\n{line}\n"));
+            assert_eq!(error.contains("(U+"), code.is_some(), "{error}");
+            let is_named = |code| error.contains("\nline 2 has") && error.contains(code);
+            assert!(code.is_none_or(is_named), "{error}");
+        }
     }
 }

@@ -1,6 +1,13 @@
-//! Explains a syntax error that comes from a character which word processors and web pages put in place of ASCII.
+//! Explains an error that comes from a character which word processors and web pages put in place of ASCII.
 
-/// A character that looks like a space or a quote, or like nothing, and is the cause of a syntax error.
+use std::ops::Range;
+
+use zeroize::Zeroizing;
+
+/// How many lines are tried as the cause of a refusal. Each try validates the whole configuration.
+const SUSPECT_LINES_MAX: usize = 32;
+
+/// A character that looks like a space or a quote, or like nothing, and is the cause of an error.
 #[derive(Debug, thiserror::Error)]
 #[error("line {line} has {kind} (U+{:04X}), as copied text often has: {remedy}", u32::from(*character))]
 pub struct Lookalike {
@@ -19,9 +26,11 @@ fn describe(character: char) -> Option<(&'static str, &'static str, &'static str
         '\u{200B}'..='\u{200F}' | '\u{2060}' | '\u{FEFF}' => {
             Some(("", "an invisible character", "delete it"))
         }
-        _ if character.is_whitespace() && !character.is_ascii() => {
-            Some((" ", "a special space", "replace it with an ordinary one"))
-        }
+        _ if character.is_whitespace() && !character.is_ascii() => Some((
+            " ",
+            "a special space",
+            "replace it with an ordinary one, or delete it",
+        )),
         _ => None,
     }
 }
@@ -53,7 +62,7 @@ impl Lookalike {
             }
         }
         lines[line - 1] = &repaired;
-        let repaired_text = zeroize::Zeroizing::new(lines.join("\n"));
+        let repaired_text = Zeroizing::new(lines.join("\n"));
         first.filter(|_| error_line(&repaired_text) != Some(line))
     }
 
@@ -63,6 +72,48 @@ impl Lookalike {
             Some(toml::from_str::<toml::Table>(text).err()?.span()?.start)
         })
     }
+
+    /// The first special space or invisible character in a part of one line.
+    pub(super) fn within(text: &str, span: Range<usize>) -> Option<Self> {
+        let part = text.get(span.clone()).filter(|part| !part.contains('\n'))?;
+        let character = part.chars().find(|character| is_hidden(*character))?;
+        let (_, kind, remedy) = describe(character)?;
+        Some(Self {
+            line: line_at(text, span.start),
+            character,
+            kind,
+            remedy,
+        })
+    }
+
+    /// Finds the special space or invisible character without which a text is no longer refused in the same way.
+    pub(super) fn in_value(text: &str, is_refused_alike: &dyn Fn(&str) -> bool) -> Option<Self> {
+        let mut end = 0;
+        let spans = text.split('\n').map(|line| {
+            let start = end;
+            end += line.len() + 1;
+            start..start + line.len()
+        });
+        let mut suspects = spans
+            .filter_map(|span| Some((Self::within(text, span.clone())?, span)))
+            .take(SUSPECT_LINES_MAX);
+        let (cause, _) = suspects.find(|(_, span)| {
+            ["", " "].iter().any(|replacement| {
+                let mut repaired = Zeroizing::new(text.to_owned());
+                repaired.replace_range(
+                    span.clone(),
+                    &text[span.clone()].replace(is_hidden, replacement),
+                );
+                !is_refused_alike(&repaired)
+            })
+        })?;
+        Some(cause)
+    }
+}
+
+/// Curly quotes do not count: they are visible in a message, and valid in a value.
+fn is_hidden(character: char) -> bool {
+    matches!(describe(character), Some(("" | " ", _, _)))
 }
 
 /// The 1-based line of a byte offset.

@@ -125,15 +125,13 @@ async fn environment_files_keep_their_values() {
     let mut text = String::new();
     for index in 0..300 {
         let quote = pick(&["", "'", "\""]);
-        let parts = [
-            "a", " ", "$B", "${C}", "=", "é😀", r"\n", r"\d", r"\$", r"\ ", "\n", "#",
-        ];
-        let parts = if quote.is_empty() {
-            &parts[..10]
-        } else {
-            &parts[..]
+        let special: &[&str] = match quote {
+            "" => &[r"\d"],
+            "'" => &[r"\n", r"\d", r"\$", r"\ ", "a\n", "#"],
+            _ => &[r"\n", "#"],
         };
-        let value: String = (0..5).map(|_| pick(parts)).collect();
+        let parts = [&["a", " ", "$B", "${C}", "=", "é😀"][..], special].concat();
+        let value: String = (0..5).map(|_| pick(&parts)).collect();
         let export = pick(&["", "export "]);
         let comment = pick(&["", " # note"]);
         text.push_str(&format!(
@@ -154,15 +152,15 @@ async fn environment_files_keep_their_values() {
         ("a#b", "a#b"),
         ("#fff", "#fff"),
         (" # note", ""),
-        (r"\\host\new dir\", r"\\host\new dir\"),
+        (r"'\\host\new dir'", r"\\host\new dir"),
         (r"'C:\dir\'", r"C:\dir\"),
-        (r"'it\'s'", "it's"),
+        ("\"it's\n\\\"a\\\"\"", "it's\n\"a\""),
         (r#" "a\t\"b\"\\" # "note""#, "a\t\"b\"\\"),
-        (r#""{"a": 1}""#, r#"{"a": 1}"#),
+        (r#"'{"a": 1}'"#, r#"{"a": 1}"#),
         ("''", ""),
     ];
     for (index, (written, _)) in forms.iter().enumerate() {
-        text.push_str(&format!("NO_VALUE\nexport\t'F{index}' ={written}\n"));
+        text.push_str(&format!("export\tF{index} ={written}\n"));
     }
     fs::write(
         setup.path(".env"),

@@ -1,136 +1,125 @@
 //! Reads `.env` files. Variables in them are not expanded.
-//!
-//! The library decodes the values. It gets one at a time, because it rejects a whole file for one line, and rejects
-//! names such as `my-key`.
 
 use std::path::Path;
 
+use dotenvpp_parser::ParseError;
 use zeroize::Zeroizing;
 
 use super::error::ServerProblem;
 use super::variables::Template;
+use crate::config::sources::lookalike::Lookalike;
 use crate::util::text;
 
-/// Returns the variables in the order of the file. A malformed line causes a warning, which does not quote it.
-pub(super) fn read(
-    path: &Path,
-    warnings: &mut Vec<String>,
-) -> Result<Vec<(String, Template)>, ServerProblem> {
+/// Returns the variables in the order of the file. No error quotes the file.
+pub(super) fn read(path: &Path) -> Result<Vec<(String, Template)>, ServerProblem> {
     let problem = |reason: String| ServerProblem::EnvFile {
         path: path.to_owned(),
         reason,
     };
-    let bytes = std::fs::read(path).map_err(|error| problem(error.to_string()))?;
-    let text =
-        Zeroizing::new(text::decode_owned(bytes).map_err(|error| problem(error.to_string()))?);
+    let text = Zeroizing::new(text::read_file(path).map_err(|error| problem(error.to_string()))?);
     let text = Zeroizing::new(text.replace("\r\n", "\n").replace('\r', "\n"));
-    let mut variables = Vec::new();
-    let mut malformed_lines = Vec::new();
-    let mut line_end = 0;
-    let mut value_end = 0;
-    for (number, line) in (1_usize..).zip(text.split_inclusive('\n')) {
-        let is_continuation = line_end < value_end;
-        line_end += line.len();
-        if is_continuation || is_blank_or_comment(line) {
-            continue;
+    parse(&text).map_err(|(line, fault)| {
+        let faulty_offset = |text: &str| Some(line_starts(text)[parse(text).err()?.0 - 1]);
+        problem(match Lookalike::find(&text, faulty_offset) {
+            Some(cause) => cause.to_string(),
+            None => format!("line {line} {fault}"),
+        })
+    })
+}
+
+/// An error has the line's number, and the rest of a sentence about it.
+fn parse(text: &str) -> Result<Vec<(String, Template)>, (usize, &'static str)> {
+    let pairs = dotenvpp_parser::parse(text).map_err(|error| match error {
+        ParseError::MissingSeparator { line, .. } | ParseError::EmptyKey { line } => {
+            (line, "is not NAME=value: correct it, or make it a comment with #")
         }
-        let assignment = line
-            .split_once('=')
-            .and_then(|(left, right)| Some((variable_name(left)?, right)));
-        let Some((name, right)) = assignment else {
-            malformed_lines.push(number);
-            continue;
-        };
-        let value_start = line_end - right.trim_start_matches([' ', '\t']).len();
-        let value = if let Some(quoted) = quoted_prefix(&text[value_start..]) {
-            value_end = value_start + quoted.len();
-            decode_quoted(quoted)
-        } else if let Some(inner) = strip_quotes(right.trim()) {
-            // The inner quotes are not escaped, as in `"{"a": 1}"`, or the value ends with a backslash.
-            Some(inner.to_owned())
-        } else if right.trim_start().starts_with(['"', '\'']) {
-            warnings.push(format!(
-                "the value on line {number} of {} does not end with its closing quote, so it is used as written",
-                path.display()
-            ));
-            Some(right.trim().to_owned())
-        } else {
-            decode(&right.replace('\\', r"\\"))
-        };
-        let value = value.ok_or_else(|| problem(format!("line {number} has an invalid value")))?;
-        variables.push((name.to_owned(), Template::literal(&Zeroizing::new(value))));
-    }
-    if let Some(first) = malformed_lines.first() {
-        warnings.push(format!(
-            "ignoring the lines of {} that are not NAME=value ({} in all, first line {first})",
-            path.display(),
-            malformed_lines.len()
-        ));
-    }
-    Ok(variables)
-}
-
-fn is_blank_or_comment(text: &str) -> bool {
-    matches!(text.trim_start().chars().next(), None | Some('#'))
-}
-
-fn strip_quotes(text: &str) -> Option<&str> {
-    ['"', '\'']
-        .into_iter()
-        .find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote))
-}
-
-/// The name in the text before `=`.
-fn variable_name(text: &str) -> Option<&str> {
-    let name = match text.trim().split_once([' ', '\t']) {
-        Some(("export", name)) => name.trim(),
-        _ => text.trim(),
-    };
-    let name = strip_quotes(name).unwrap_or(name);
-    (!name.is_empty()).then_some(name)
-}
-
-/// The quoted value with which `text` starts, if at most a comment follows on its last line.
-fn quoted_prefix(text: &str) -> Option<&str> {
-    let mut characters = text.char_indices();
-    let (_, quote) = characters
-        .next()
-        .filter(|(_, first)| matches!(first, '"' | '\''))?;
-    while let Some((position, character)) = characters.next() {
-        if character == '\\' {
-            characters.next();
-        } else if character == quote {
-            let (quoted, rest) = text.split_at(position + 1);
-            return rest
-                .lines()
-                .next()
-                .is_none_or(is_blank_or_comment)
-                .then_some(quoted);
+        ParseError::InvalidKey { line, .. } => {
+            (line, "needs a name of letters, digits, _ and dots, with no digit first: set other variables in `env`")
         }
-    }
-    None
-}
-
-/// Translates the escapes in which the library follows the shell, unlike Node.js and python-dotenv.
-fn decode_quoted(quoted: &str) -> Option<String> {
-    let parts = quoted.split(r"\\").map(|part| {
-        if quoted.starts_with('"') {
-            part.replace(r"\$", r"\\$")
-                .replace(r"\#", r"\\#")
-                .replace(r"\ ", r"\\ ")
-        } else {
-            part.replace(r"\'", r"'\''")
+        ParseError::UnterminatedQuote { line, .. } => (line, "has a quote that is not closed: add the closing one"),
+    })?;
+    let starts = line_starts(text);
+    let variables = pairs.into_iter().map(|pair| {
+        let value = Zeroizing::new(pair.value);
+        match is_unambiguous(&text[starts[pair.line - 1]..], &value) {
+            true => Ok((pair.key, Template::literal(&value))),
+            false => Err((
+                pair.line,
+                "has a value that can be read in more than one way: put it in double quotes on one line, and \
+                 write \\\\ for a backslash, \\\" for a quote and \\n for a line break",
+            )),
         }
     });
-    let escaped = parts.collect::<Vec<_>>().join(r"\\");
-    // The library trims the first line, so start the value on the second.
-    let (quote, rest) = escaped.split_at(1);
-    decode(&format!("{quote}\n{rest}"))?
-        .strip_prefix('\n')
-        .map(str::to_owned)
+    variables.collect()
 }
 
-fn decode(value: &str) -> Option<String> {
-    let assignment = Zeroizing::new(format!("NAME={value}"));
-    Some(dotenvpp_parser::parse(&assignment).ok()?.pop()?.value)
+/// Whether the assignment with which `text` starts has the value as it is, or in double quotes with all its escapes.
+///
+/// The library follows the shell in all other cases, unlike Node.js and python-dotenv. It would silently change a secret
+/// such as `a\$b`, or `"{"a": 1}"`.
+fn is_unambiguous(text: &str, value: &str) -> bool {
+    let (_, written) = text.split_once('=').unwrap_or_default();
+    let written = written.trim_start_matches(|next: char| next != '\n' && next.is_whitespace());
+    let escaped = Zeroizing::new(value.replace('\\', r"\\").replace('"', "\\\""));
+    let one_line = Zeroizing::new(
+        escaped
+            .replace('\n', r"\n")
+            .replace('\r', r"\r")
+            .replace('\t', r"\t"),
+    );
+    let forms = [
+        ("", value),
+        ("'", value),
+        ("\"", value),
+        ("\"", escaped.as_str()),
+        ("\"", one_line.as_str()),
+    ];
+    forms.into_iter().any(|(quote, form)| {
+        let rest = [quote, form, quote]
+            .into_iter()
+            .try_fold(written, |rest, part| rest.strip_prefix(part));
+        let rest_of_line = rest.and_then(|rest| rest.split('\n').next());
+        rest_of_line
+            .is_some_and(|rest| matches!(rest.trim_start().chars().next(), None | Some('#')))
+    })
+}
+
+fn line_starts(text: &str) -> Vec<usize> {
+    let later = text.match_indices('\n').map(|(offset, _)| offset + 1);
+    std::iter::once(0).chain(later).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refuses_what_it_could_misread_without_quoting_it() {
+        let ambiguous = "more than one way";
+        for (line, cause) in [
+            (r"A=hunter2\new", ambiguous),
+            (r"A=\\hunter2", ambiguous),
+            (r#"A="hunter2\$""#, ambiguous),
+            (r#"A="C:\hunter2\new""#, ambiguous),
+            (r"A='hunter2\'s'", ambiguous),
+            (r#"A="{"hunter2": 1}""#, ambiguous),
+            ("A=\"hunter2\"#note", ambiguous),
+            ("A='hunter2 \nb'", ambiguous),
+            ("A=\"hunter2\nB=\"b\"", ambiguous),
+            ("A='hunter2", "not closed"),
+            ("hunter2", "NAME=value"),
+            ("my-hunter2=a", "`env`"),
+            ("A=\u{A0}'hunter2'", "U+00A0"),
+            ("export\u{A0}A=hunter2", "U+00A0"),
+        ] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(file.path(), format!("Z=1\r\n{line}\r\n")).unwrap();
+            let error = read(file.path()).map(drop).unwrap_err().to_string();
+            assert!(
+                error.contains("line 2 ") && error.contains(cause),
+                "{line}: {error}"
+            );
+            assert!(!error.contains("hunter2"), "{error}");
+        }
+    }
 }

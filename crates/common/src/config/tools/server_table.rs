@@ -261,7 +261,6 @@ impl ServerTable {
                 &variables
                     .workspace
                     .join(expand_path("env-file", file, variables)?),
-                warnings,
             )?,
             None => Vec::new(),
         };

@@ -1,12 +1,15 @@
 //! Reads a node's server-sent events.
 
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use axum::body::Body;
 use axum::http::Method;
-use http_body_util::BodyExt as _;
-use memchr::memmem;
+use futures::stream::{self, BoxStream, StreamExt as _};
+use sse_stream::{Sse, SseStream};
 use tokio::time::{sleep, timeout};
 
 use super::http_client::{self, Refused};
@@ -29,19 +32,24 @@ pub struct Event {
 
 /// The events of one response.
 pub struct EventStream {
-    body: Body,
-    buffer: bytes::BytesMut,
-    /// No event ends before this offset of `buffer`.
-    searched_bytes: usize,
+    events: BoxStream<'static, Result<Sse, sse_stream::Error>>,
+    /// The bytes received since the last event. The library has no limit of its own.
+    pending_bytes: Arc<AtomicUsize>,
 }
 
 impl EventStream {
     /// Reads the events in `body`.
     pub fn new(body: Body) -> Self {
+        let pending_bytes = Arc::new(AtomicUsize::new(0));
+        let state = (body.into_data_stream(), Arc::clone(&pending_bytes));
+        let chunks = stream::unfold(state, |(mut body, pending_bytes)| async move {
+            let chunk = timeout(SILENCE_MAX, body.next()).await.ok()??.ok()?;
+            let fits = pending_bytes.fetch_add(chunk.len(), Ordering::Relaxed) <= EVENT_BYTES_MAX;
+            fits.then_some((Ok::<_, Infallible>(chunk), (body, pending_bytes)))
+        });
         Self {
-            body,
-            buffer: bytes::BytesMut::new(),
-            searched_bytes: 0,
+            events: SseStream::from_bytes_stream(chunks.fuse()).boxed(),
+            pending_bytes,
         }
     }
 
@@ -75,41 +83,20 @@ impl EventStream {
 
     /// Returns the next event, or `None` if the connection ends, fails or stays silent. Cancel-safe.
     pub async fn next_event(&mut self) -> anyhow::Result<Option<Event>> {
-        loop {
-            while let Some(end) = memmem::find(&self.buffer[self.searched_bytes..], b"\n\n") {
-                let block = self.buffer.split_to(self.searched_bytes + end + 2);
-                self.searched_bytes = 0;
-                if let Some(event) = parse(std::str::from_utf8(&block)?) {
-                    return Ok(Some(event));
-                }
+        while let Some(event) = self.events.next().await {
+            self.pending_bytes.store(0, Ordering::Relaxed);
+            let Sse { event, data, .. } = event?;
+            if let Some(name) = event {
+                let data = data.unwrap_or_default();
+                return Ok(Some(Event { name, data }));
             }
-            self.searched_bytes = self.buffer.len().saturating_sub(1);
-            ensure!(
-                self.buffer.len() <= EVENT_BYTES_MAX,
-                "the server sent an event of more than {EVENT_BYTES_MAX} bytes"
-            );
-            let Ok(Some(Ok(frame))) = timeout(SILENCE_MAX, self.body.frame()).await else {
-                return Ok(None);
-            };
-            self.buffer
-                .extend_from_slice(&frame.into_data().unwrap_or_default());
         }
+        ensure!(
+            self.pending_bytes.load(Ordering::Relaxed) <= EVENT_BYTES_MAX,
+            "the server sent an event of more than {EVENT_BYTES_MAX} bytes"
+        );
+        Ok(None)
     }
-}
-
-/// Returns `None` for a keep-alive comment.
-fn parse(block: &str) -> Option<Event> {
-    let name = block
-        .lines()
-        .find_map(|line| line.strip_prefix("event: "))?;
-    let data: Vec<_> = block
-        .lines()
-        .filter_map(|line| line.strip_prefix("data: "))
-        .collect();
-    Some(Event {
-        name: name.to_owned(),
-        data: data.join("\n"),
-    })
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Parses server-sent events. `sse_stream`'s parser ends the stream at an unknown or repeated field and at invalid
-//! UTF-8, all of which the HTML standard allows.
+//! Parses the server-sent events of other MCP servers. `sse_stream`'s parser does not limit an event's size, and ends
+//! the stream at invalid UTF-8, and in rmcp's version also at an unknown or repeated field. The HTML standard allows those.
 
 use sse_stream::Sse;
 

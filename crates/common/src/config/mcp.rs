@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::load::names;
 use super::{Error, Settings};
-use crate::util::text;
+use crate::util::{text, wildcard};
 
 /// The tools offered to MCP clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,7 +62,11 @@ impl McpConfig {
 
     /// Whether the named tool is offered.
     pub fn offers(&self, tool: &str) -> bool {
-        self.tools.is_empty() || self.tools.iter().any(|wanted| matches(wanted, tool))
+        self.tools.is_empty()
+            || self
+                .tools
+                .iter()
+                .any(|wanted| wildcard::matches(wanted, tool))
     }
 
     /// Checks that every entry matches at least one of `tools`.
@@ -70,7 +74,8 @@ impl McpConfig {
     /// # Errors
     /// An entry matches no tool, probably because of a typo.
     pub fn check(&self, tools: &[String]) -> Result<(), Error> {
-        let means_none = |wanted: &&String| !tools.iter().any(|tool| matches(wanted, tool));
+        let means_none =
+            |wanted: &&String| !tools.iter().any(|tool| wildcard::matches(wanted, tool));
         match self.tools.iter().find(means_none) {
             None => Ok(()),
             Some(wanted) => Err(Error::NoSuchTool {
@@ -93,13 +98,6 @@ fn text_or_file(flag: &'static str, value: Option<&str>) -> Result<Option<String
                 path: path.into(),
                 source,
             }),
-    }
-}
-
-fn matches(wanted: &str, tool: &str) -> bool {
-    match wanted.strip_suffix('*') {
-        Some(beginning) => tool.starts_with(beginning),
-        None => wanted == tool,
     }
 }
 

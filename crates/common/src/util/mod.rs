@@ -18,3 +18,4 @@ pub mod repeated_fields;
 pub mod reserved_key;
 pub mod shorten;
 pub mod text;
+pub mod wildcard;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use common::config::CommandsConfig;
+use common::util::wildcard;
 use url::Url;
 
 use super::layout::{HOME, OWN_HOSTS, find_program};
@@ -62,13 +63,9 @@ const TOOL_CACHES: [(&str, &str); 11] = [
 
 /// Whether a directory in a persistent `/tmp` or home directory stays in the checkout.
 pub(crate) fn is_tool_cache(parent: &str, name: &str) -> bool {
-    let matches = |pattern: &str| match pattern.strip_suffix('*') {
-        Some(start) => name.starts_with(start),
-        None => name == pattern,
-    };
     TOOL_CACHES
         .iter()
-        .any(|(directory, pattern)| *directory == parent && matches(pattern))
+        .any(|(directory, pattern)| *directory == parent && wildcard::matches(pattern, name))
 }
 
 /// Whether a temporary path can be discarded without a warning.

@@ -11,6 +11,7 @@ use url::Url;
 use self::npmrc::{Credential, Npmrc, UnsetVariable, Variables};
 use super::range::Range;
 use super::{Error, HostEntry, HostError, Settings};
+use crate::util::wildcard;
 
 /// The environment variables that npm reads for the registry, and sets for its child processes.
 const VARIABLES: [&str; 2] = ["npm_config_registry", "NPM_CONFIG_REGISTRY"];
@@ -248,10 +249,7 @@ impl PackagesConfig {
     pub fn allows(&self, name: &str) -> bool {
         self.allowed
             .iter()
-            .any(|entry| match entry.strip_suffix('*') {
-                Some(beginning) => name.starts_with(beginning),
-                None => name == entry,
-            })
+            .any(|entry| wildcard::matches(entry, name))
     }
 
     /// The registry for a package. There is no fallback to another registry if this one lacks the package.

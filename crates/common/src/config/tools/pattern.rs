@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::spelling::resembles;
+use crate::util::wildcard;
 
 /// Selects tools by server and tool name. `*` matches any text, and a pattern without a dot selects whole servers.
 ///
@@ -31,7 +32,7 @@ impl ToolPattern {
     /// Whether the pattern selects this tool as it is spelled. A server may have both `get-item` and `get_item`, and a
     /// permission for one must not cover the other.
     pub fn matches_exactly(&self, server: &str, tool: &str) -> bool {
-        self.matches_server(server) && glob_matches_exactly(&self.tool, tool)
+        self.matches_server(server) && wildcard::matches(&self.tool, tool)
     }
 
     /// Whether the pattern can select tools of this server.
@@ -65,22 +66,7 @@ pub(super) fn normalize(name: &str) -> String {
     name.replace('-', "_")
 }
 
-/// Whether `name` matches `glob`, in which `*` stands for any text.
+/// Like [`wildcard::matches`], but a hyphen equals an underscore.
 pub(super) fn glob_matches(glob: &str, name: &str) -> bool {
-    glob_matches_exactly(&normalize(glob), &normalize(name))
-}
-
-/// Like [`glob_matches`], but a hyphen differs from an underscore.
-pub(super) fn glob_matches_exactly(glob: &str, name: &str) -> bool {
-    let Some((prefix, rest)) = glob.split_once('*') else {
-        return glob == name;
-    };
-    let (middle, suffix) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = name.strip_prefix(prefix);
-    let Some(inner) = inner.and_then(|inner| inner.strip_suffix(suffix)) else {
-        return false;
-    };
-    let mut parts = middle.split('*');
-    let remainder = parts.try_fold(inner, |text, part| Some(text.split_once(part)?.1));
-    remainder.is_some()
+    wildcard::matches(&normalize(glob), &normalize(name))
 }

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use super::error::ServerProblem;
 use super::oauth::OAuthSettings;
-use super::pattern::{ToolPattern, glob_matches, glob_matches_exactly};
+use super::pattern::{ToolPattern, glob_matches};
 use super::spelling::resembles_tool;
 use super::variables::Template;
 use crate::caller::{Owner, Role};
+use crate::util::wildcard;
 
 const QUOTED_NAME_BYTES_MAX: usize = 128;
 
@@ -184,7 +185,7 @@ impl ServerConfig {
     /// Whether a tool passes the include list as it is spelled.
     pub fn includes_exactly(&self, tool: &str) -> bool {
         let globs = self.include_tools.as_deref();
-        globs.is_none_or(|globs| globs.iter().any(|glob| glob_matches_exactly(glob, tool)))
+        globs.is_none_or(|globs| globs.iter().any(|glob| wildcard::matches(glob, tool)))
     }
 
     /// The OAuth settings, if the server may use OAuth.

@@ -1,6 +1,6 @@
 //! Recognises a misspelled name in a restriction, which would otherwise restrict nothing.
 
-use super::pattern::glob_matches_exactly;
+use crate::util::wildcard;
 
 /// In a shorter name, one changed letter often gives another word.
 const EDITED_LETTERS_MIN: usize = 4;
@@ -28,7 +28,7 @@ pub(super) fn snake_case(name: &str) -> String {
 /// added, removed or swapped with the next. A replaced letter does not count, because `get` is not `set`.
 pub fn resembles(written: &str, name: &str) -> bool {
     let (written, name) = (snake_case(written), snake_case(name));
-    if glob_matches_exactly(&written, &name) {
+    if wildcard::matches(&written, &name) {
         return true;
     }
     let letters = written.bytes().filter(u8::is_ascii_alphabetic).count();
@@ -53,9 +53,8 @@ pub fn resembles(written: &str, name: &str) -> bool {
     let mut corrections = letter_positions(&written)
         .flat_map(|index| [Some(without(&written, index)), swapped(index)])
         .flatten();
-    corrections.any(|corrected| glob_matches_exactly(&corrected, &name))
-        || letter_positions(&name)
-            .any(|index| glob_matches_exactly(&written, &without(&name, index)))
+    corrections.any(|corrected| wildcard::matches(&corrected, &name))
+        || letter_positions(&name).any(|index| wildcard::matches(&written, &without(&name, index)))
 }
 
 /// Like [`resembles`], but `written` may also have the `.*` of a regular expression, or the server's name in front, as

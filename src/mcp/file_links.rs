@@ -1,6 +1,7 @@
 //! The resource URIs of files, their contents as resources, and their HTTP download URLs.
 
 use common::util::file_text;
+use common::util::media_type::essence;
 use percent_encoding::utf8_percent_encode;
 use rmcp::model::{CallToolResult, ContentBlock, ResourceContents};
 use runs::run::ExecutionId;
@@ -31,11 +32,6 @@ pub(super) fn run_file_uri(session: &str, heap: HeapId, path: &str) -> String {
     let session = utf8_percent_encode(session, SEGMENT);
     let path = utf8_percent_encode(path, PATH);
     format!("{}{session}/{heap}/{path}", run_files::SCHEME)
-}
-
-/// A media type without its parameters.
-pub(super) fn essence(media_type: &str) -> &str {
-    media_type.split(';').next().unwrap_or(media_type)
 }
 
 /// Converts a file to the contents of the resource `uri`.

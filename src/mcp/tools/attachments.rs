@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common::util::media_type::essence;
 use rmcp::model::{ContentBlock, Resource};
 use runs::files::quoted_path;
 use runs::run::ExecutionId;
@@ -84,7 +85,7 @@ fn file_resources(
             _ => file_links::execution_file_uri(id, path),
         };
         Resource::new(uri, path.clone())
-            .with_mime_type(file_links::essence(delivered.media_type_of(path)))
+            .with_mime_type(essence(delivered.media_type_of(path)))
             .with_size(bytes)
     };
     files.map(link).collect()

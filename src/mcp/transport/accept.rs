@@ -6,6 +6,7 @@
 use axum::body::{Body, Bytes, to_bytes};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::Response;
+use common::util::media_type::essence;
 use rmcp::model::{ErrorData, RequestId};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -33,13 +34,7 @@ pub(super) fn negotiate(headers: &mut HeaderMap) -> ReplyFormat {
         .iter()
         .filter_map(|value| value.to_str().ok())
         .flat_map(|value| value.split(','))
-        .map(|kind| {
-            kind.split(';')
-                .next()
-                .unwrap_or_default()
-                .trim()
-                .to_ascii_lowercase()
-        })
+        .map(|kind| essence(kind).to_ascii_lowercase())
         .filter(|kind| !kind.is_empty())
         .peekable();
     let (mut takes_events, mut takes_json) = (false, kinds.peek().is_none());

@@ -2,7 +2,8 @@
 
 use super::file_text::FileEncoding;
 
-/// File extensions and their media types.
+/// File extensions and their media types. `mime_guess` takes TypeScript for video, lacks JSON Lines, and has outdated
+/// types for YAML and TOML.
 const TYPES: &[(&str, &str)] = &[
     ("avif", "image/avif"),
     ("bmp", "image/bmp"),
@@ -65,6 +66,11 @@ pub fn of_name(name: &str) -> &'static str {
     let ending = ending.to_ascii_lowercase();
     let known = TYPES.iter().find(|(known, _)| *known == ending);
     known.map_or("application/octet-stream", |(_, kind)| kind)
+}
+
+/// A media type without its parameters. `mime` refuses a space before `;`, which HTTP allows.
+pub fn essence(media_type: &str) -> &str {
+    media_type.split(';').next().unwrap_or_default().trim()
 }
 
 /// Corrects the `charset` of a media type that claims UTF-8.

@@ -9,6 +9,7 @@ use axum::http::{HeaderMap, HeaderValue};
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD};
 use common::config::{SecretConfig, SecretLocation};
+use common::util::media_type::essence;
 use memchr::memmem;
 use url::Url;
 use zeroize::Zeroizing;
@@ -167,12 +168,7 @@ impl<'a> SecretInjector<'a> {
 
     /// Returns the placeholders allowed in a body, each with its value encoded for the content type `kind`.
     pub fn body_pairs(&self, kind: &str) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let kind = kind
-            .split(';')
-            .next()
-            .unwrap_or_default()
-            .trim()
-            .to_ascii_lowercase();
+        let kind = essence(kind).to_ascii_lowercase();
         let form = |value: &str| match &*kind {
             "application/x-www-form-urlencoded" => forms::in_query(value),
             kind if kind == "application/json" || kind.ends_with("+json") => {

@@ -1,4 +1,6 @@
 //! Range requests for files (RFC 9110, section 14).
+//!
+//! The `headers` crate drops a suffix that is longer than the file, and does not compare other ranges with its length.
 
 use std::ops::Range;
 

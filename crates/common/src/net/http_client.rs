@@ -3,6 +3,9 @@
 //!
 //! Except with a [`PersistentClient`], each request has its own HTTP/1.1 connection, so none fails because of a stale
 //! one. `https://` requests use the proxy of the environment; `http://` requests always connect directly.
+//!
+//! `reqwest` would still need our TLS settings, choice of proxy and kinds of errors, and its TLS adds a verifier to the
+//! build. It also resolves `..` in a path, even if percent-encoded, and so could address another resource.
 
 use std::error::Error as StdError;
 use std::io;

@@ -1,4 +1,6 @@
 //! Exponential backoff with jitter, for retries and polling.
+//!
+//! `backon`'s jitter can double a delay beyond the maximum, and its sequence cannot show the next delay.
 
 use std::time::Duration;
 

@@ -1,6 +1,8 @@
 //! Re-signs requests with AWS Signature Version 4. The script's SDK signs with a placeholder instead of the real key.
 //!
 //! The signing parameters are read from the request itself, so this works with any SDK and any service.
+//! `aws-sigv4` signs only new requests: it adjusts the list of signed headers, which here must stay as the SDK wrote it,
+//! and does not erase its copies of the key.
 
 use aws_lc_rs::hmac;
 use axum::http::HeaderMap;

@@ -63,7 +63,7 @@ pub enum Error {
     NotJson {
         /// The argument, with the file that it names.
         what: String,
-        /// Advice that starts with a separator, or nothing.
+        /// Advice that starts with a separator.
         hint: &'static str,
         /// The parse error, with its position.
         source: serde_json::Error,
@@ -112,8 +112,10 @@ pub fn json(what: &'static str, argument: Option<String>) -> Result<Option<Arc<R
     let Some(argument) = argument else {
         return Ok(None);
     };
-    let hint = if argument.trim_start().starts_with(['@', '{', '[', '"']) {
-        ""
+    let hint = if argument.starts_with('@') {
+        "; it must hold one JSON value, with double quotes around names and strings"
+    } else if argument.trim_start().starts_with(['{', '[', '"']) {
+        "; write names and strings in double quotes, inside single quotes for the shell, as in '{\"ok\": true}'"
     } else if Path::new(&argument).is_file() {
         "; to read a file, write @ before its name"
     } else {
@@ -233,6 +235,25 @@ mod tests {
         fs::write(file.path(), b"'Gr\xFC\xDFe'").unwrap();
         let error = Source::read(name, LanguageArg::Auto).unwrap_err();
         assert!(error.to_string().contains("byte 3 (0xFC"), "{error}");
+    }
+
+    #[test]
+    fn invalid_json_names_a_remedy() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(file.path(), "{'ok': True}").unwrap();
+        let name = file.path().to_str().unwrap();
+        let contents = format!("@{name}");
+        for (argument, remedy) in [
+            ("{ok: true}", "in double quotes"),
+            ("[1,", "in double quotes"),
+            ("\"open", "in double quotes"),
+            ("yes", "a string needs quotes"),
+            (name, "write @"),
+            (contents.as_str(), "one JSON value"),
+        ] {
+            let error = json("the signal", Some(argument.to_owned())).unwrap_err();
+            assert!(error.to_string().contains(remedy), "{error}");
+        }
     }
 
     #[test]

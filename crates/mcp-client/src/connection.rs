@@ -141,6 +141,7 @@ impl Connection {
                     .config
                     .check_restrictions(&self.server.host.approve, &names);
                 checked.map_err(|problem| problem.to_string())?;
+                self.server.record_unused_approvals(&names);
                 let ambiguous =
                     crate::index::names::ambiguous(tools.iter().map(|tool| tool.name.as_str()));
                 tools.retain(|tool| {

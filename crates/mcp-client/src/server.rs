@@ -70,6 +70,8 @@ struct Diagnostics {
     last_error: Option<String>,
     /// Whether `last_error` is more recent than the last tool list.
     is_failing: bool,
+    /// About the latest tool list.
+    warnings: Vec<String>,
     output: VecDeque<String>,
 }
 
@@ -155,6 +157,22 @@ impl Server {
         diagnostics.tools = Some(tools);
         diagnostics.protocol_version = Some(protocol_version);
         diagnostics.is_failing = false;
+    }
+
+    /// Warns of the patterns of `approve` that miss all of `tools`. The log gets each warning once while it applies.
+    pub fn record_unused_approvals(&self, tools: &[String]) {
+        let warnings = self.config.approval_warnings(&self.host.approve, tools);
+        let mut diagnostics = self.diagnostics();
+        for warning in &warnings {
+            if !diagnostics.warnings.contains(warning) {
+                tracing::warn!("{warning}");
+            }
+        }
+        diagnostics.warnings = warnings;
+    }
+
+    pub fn warnings(&self) -> Vec<String> {
+        self.diagnostics().warnings.clone()
     }
 
     /// Records a failed start or an unexpected exit.

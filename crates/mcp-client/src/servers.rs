@@ -232,6 +232,12 @@ impl McpServers {
         self.0.servers.iter().map(status).collect()
     }
 
+    /// The warnings about the settings, which the servers' latest tool lists have shown.
+    pub fn warnings(&self) -> Vec<String> {
+        let servers = self.0.servers.iter();
+        servers.flat_map(|server| server.warnings()).collect()
+    }
+
     /// Starts every server for the owner `admin`, so that [`Self::status`] shows whether it works.
     pub async fn start_all(&self) {
         let caller = ToolCaller {

@@ -27,6 +27,7 @@ pub(super) async fn node_status(services: &Services) -> Reply<NodeStatusReply> {
     reply.agents_running = services.agents.running_count() as u64;
     (reply.executions_finished, reply.executions_duration_us) = runs::metrics::run_totals();
     reply.warnings.clone_from(&services.config.tools.warnings);
+    reply.warnings.extend(services.mcp_servers.warnings());
     reply.audit_unavailable = services.audit.as_ref().is_some_and(Audit::refuses_requests);
     reply.warnings.extend(services.memory_warnings());
     reply.blobs = Some(services.blobs.health().await);

@@ -130,6 +130,18 @@ async fn a_server_is_unusable_while_a_restriction_misspells_its_tool() {
 }
 
 #[tokio::test]
+async fn an_approval_for_a_tool_that_does_not_exist_gets_a_warning() {
+    let setup = Setup::new();
+    let approve = "[tools]\napprove = ['s.delete_item', 's.remove_item', '*.publish_*']";
+    let client = setup.client(&(setup.table("s", &[]) + approve));
+    assert!(client.has_tool("s", "delete_item").await);
+    let warnings = client.servers.warnings();
+    assert_eq!(warnings.len(), 1, "{warnings:?}");
+    assert_mentions(&warnings[0], "\"s.remove_item\"");
+    client.servers.close().await;
+}
+
+#[tokio::test]
 async fn evicts_only_unused_connections_at_the_limit() {
     let setup = Setup::new();
     let ada = setup.client(&format!(

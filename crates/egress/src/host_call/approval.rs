@@ -29,7 +29,7 @@ impl ApprovalSubject {
     pub(crate) fn required(&self) -> Failure {
         let message = format!(
             "nothing was sent: this {} call needs a person's approval, and only a task can wait for one; run the \
-             code with POST /api/tasks, task_create or `mcp-v8 task create`, on a node with sessions",
+             code as a task, on a node with sessions",
             self.tool
         );
         Failure::new(FailureCode::ApprovalRequired, message)
@@ -104,4 +104,20 @@ fn describe(
         arguments["protocols"] = script.protocols.into();
     }
     Some(arguments)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_refusal_names_no_tool_route_or_command_that_a_caller_may_lack() {
+        let subject = ApprovalSubject {
+            tool: "bank.pay".to_owned(),
+            arguments: String::new(),
+        };
+        let message = subject.required().message;
+        assert!(message.contains("as a task"), "{message}");
+        assert!(!message.contains(['_', '/', '`']), "{message}");
+    }
 }

@@ -40,6 +40,11 @@ impl ToolPattern {
         glob_matches(&self.server, server)
     }
 
+    /// Whether the pattern is for this server alone.
+    pub(super) fn names_server(&self, server: &str) -> bool {
+        normalize(&self.server) == normalize(server)
+    }
+
     pub(super) fn resembles_server(&self, server: &str) -> bool {
         resembles(&self.server, server)
     }

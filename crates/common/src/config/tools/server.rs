@@ -182,6 +182,21 @@ impl ServerConfig {
         Ok(())
     }
 
+    /// A warning for each pattern of `approve` that is for this server alone, and guards none of the tools that it lists.
+    pub fn approval_warnings(&self, approve: &[ToolPattern], tools: &[String]) -> Vec<String> {
+        let is_unused = |pattern: &&ToolPattern| {
+            pattern.names_server(&self.name)
+                && !tools.iter().any(|tool| pattern.matches(&self.name, tool))
+        };
+        let warning = |pattern: &ToolPattern| {
+            format!(
+                "`approve` in [tools] has the pattern \"{pattern}\", which matches none of the server's tools, so no \
+                 call waits for it: correct it, unless the server will add such a tool"
+            )
+        };
+        approve.iter().filter(is_unused).map(warning).collect()
+    }
+
     /// Whether a tool passes the include list as it is spelled.
     pub fn includes_exactly(&self, tool: &str) -> bool {
         let globs = self.include_tools.as_deref();

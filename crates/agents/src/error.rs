@@ -1,16 +1,15 @@
 //! Errors of the agent service, with their codes and hints.
 
-use cluster::node::{ProposeError, ReadError};
+use cluster::node::{ProposeError, };
 use cluster::proto::{Reason, Refused};
-use cluster::state::StoreError;
 use common::error_code::{CallerError, ErrorCode};
 use common::hint::Hint;
 use common::old_engine::EngineCapability;
 use models::ModelError;
 use runs::{files, run};
-use stored_data::internal_error::{BrokenInvariant, RecordError};
+use stored_data::cluster_error::ClusterError;
 use stored_data::quotas::OverQuota;
-use stored_data::{blobs, cluster_code};
+use stored_data::blobs;
 
 use crate::projects;
 
@@ -110,28 +109,12 @@ pub enum Error {
     /// Part of the conversation could not be stored or read.
     #[error("cannot store or read the conversation: {0}")]
     Blobs(#[from] blobs::Error),
-    /// The write failed, or its outcome is unknown.
+    /// The replicated state could not be written or read.
     #[error(transparent)]
-    Propose(#[from] ProposeError),
-    /// The linearizable read failed.
-    #[error(transparent)]
-    Read(#[from] ReadError),
-    /// This node could not read the state from its disk.
-    #[error("cannot read the cluster state")]
-    Store(#[from] StoreError),
-    /// A record cannot be decoded.
-    #[error(transparent)]
-    Record(#[from] RecordError),
-    /// The service has a bug.
-    #[error(transparent)]
-    Invariant(#[from] BrokenInvariant),
-    /// The cluster refused for an unexpected reason.
-    #[error("the cluster refused the write (reason {reason})")]
-    Refused {
-        /// The reason's number in the protocol.
-        reason: i32,
-    },
+    Cluster(#[from] ClusterError),
 }
+
+stored_data::from_cluster_errors!(Error);
 
 macro_rules! from_services {
     ($($error:ty),*) => {$(
@@ -168,9 +151,7 @@ impl Error {
             Reason::Conflict => Self::Changed,
             Reason::StaleIncarnation => ProposeError::NotMember.into(),
             Reason::Erasing => ProposeError::Erasing.into(),
-            _ => Self::Refused {
-                reason: refused.reason,
-            },
+            _ => ClusterError::Refused { reason: refused.reason }.into(),
         }
     }
 
@@ -207,11 +188,7 @@ impl CallerError for Error {
             Self::Service(error) => error.code(),
             Self::Blobs(blobs::Error::OverQuota(error)) => error.code(),
             Self::Blobs(_) => ErrorCode::NotDurable,
-            Self::Propose(error) => cluster_code::of_write(error, ErrorCode::BodyTooLarge),
-            Self::Read(error) => cluster_code::of_read(error),
-            Self::Store(_) | Self::Record(_) | Self::Invariant(_) | Self::Refused { .. } => {
-                ErrorCode::Internal
-            }
+            Self::Cluster(error) => error.code(ErrorCode::BodyTooLarge),
         }
     }
 

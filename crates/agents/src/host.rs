@@ -11,6 +11,7 @@ use common::util::clock::{now_ms, rfc3339};
 use models::{ToolResult, Usage};
 use runs::run::ExecutionId;
 use runs::run::program::LOSSES_MAX;
+use stored_data::cluster_error::ClusterError;
 use stored_data::internal_error::{BrokenInvariant, RecordKey};
 
 use super::decision::{Action, LoopState, PendingCall};
@@ -373,7 +374,7 @@ impl Agents {
                 Ok(_) => return Ok(()),
                 Err(error) => error,
             };
-            let is_transient = matches!(error, Error::Propose(_))
+            let is_transient = matches!(error, Error::Cluster(ClusterError::Propose(_)))
                 && (error.code().retryable() || error.code() == ErrorCode::OutcomeUnknown);
             if !is_transient || !self.0.parts.cluster.holds_lease() {
                 return Err(error);

@@ -3,7 +3,7 @@
 //! Code belongs here if it handles stored data without knowing how a session or a run uses it. The backends, a
 //! directory and an S3 bucket, are in `storage`.
 //!
-//! * `proposal`: writes to the cluster; `cluster_code`: the error codes of those that fail.
+//! * `proposal`: writes to the cluster; `cluster_error`, `cluster_code`: the failures of writes and reads, and their codes.
 //! * `blobs`: large data, stored in the bucket or on a majority of the voters before a record refers to it.
 //! * `history_packs`: moves the deltas, code and responses of older runs from the replicated state to blobs.
 //! * `engines`: this node's engine, stored as blobs, and the older engines that sessions need.
@@ -17,6 +17,7 @@ pub mod archive_progress;
 pub mod backup;
 pub mod blobs;
 pub mod cluster_code;
+pub mod cluster_error;
 pub mod engines;
 pub mod history_packs;
 pub mod internal_error;

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use cluster::node::{ProposeError, ReadError};
+use cluster::node::{ProposeError, };
 use cluster::schedule::MalformedSchedule;
-use cluster::state::{LABELS_MAX, StoreError};
+use cluster::state::{LABELS_MAX, };
 use common::error_code::{CallerError, ErrorCode};
 use common::hint::{Hint, HintName};
 use runs::run;
-use stored_data::internal_error::{BrokenInvariant, RecordError};
+use stored_data::cluster_error::ClusterError;
 use stored_data::quotas::OverQuota;
-use stored_data::{blobs, cluster_code};
+use stored_data::blobs;
 
 use super::TaskId;
 use super::approvals::ApprovalError;
@@ -110,28 +110,12 @@ pub enum Error {
     /// The owner has reached a quota.
     #[error(transparent)]
     OverQuota(#[from] OverQuota),
-    /// The write failed, or its outcome is unknown.
+    /// The replicated state could not be written or read.
     #[error(transparent)]
-    Propose(#[from] ProposeError),
-    /// The linearizable read failed.
-    #[error(transparent)]
-    Read(#[from] ReadError),
-    /// This node could not read the state from its disk.
-    #[error("cannot read the cluster state")]
-    Store(#[from] StoreError),
-    /// A record cannot be decoded.
-    #[error(transparent)]
-    Record(#[from] RecordError),
-    /// The service has a bug.
-    #[error(transparent)]
-    Invariant(#[from] BrokenInvariant),
-    /// The cluster refused for a reason that this version does not know.
-    #[error("the cluster refused the write (reason {reason})")]
-    Refused {
-        /// The reason's number in the protocol.
-        reason: i32,
-    },
+    Cluster(#[from] ClusterError),
 }
+
+stored_data::from_cluster_errors!(Error);
 
 impl From<blobs::Error> for Error {
     fn from(error: blobs::Error) -> Self {
@@ -224,11 +208,7 @@ impl CallerError for Error {
             Self::Session(error) => error.code(),
             Self::Blobs(_) => ErrorCode::NotDurable,
             Self::OverQuota(error) => error.code(),
-            Self::Propose(error) => cluster_code::of_write(error, ErrorCode::CodeTooLarge),
-            Self::Read(error) => cluster_code::of_read(error),
-            Self::Store(_) | Self::Record(_) | Self::Invariant(_) | Self::Refused { .. } => {
-                ErrorCode::Internal
-            }
+            Self::Cluster(error) => error.code(ErrorCode::CodeTooLarge),
         }
     }
 

@@ -60,6 +60,7 @@ use runs::executions::Executions;
 use runs::run::{ExecutionId, StoredReply};
 use sessions::{Fence, TaskFence};
 use storage::BlobId;
+use stored_data::cluster_error::ClusterError;
 use stored_data::blobs::Blobs;
 use stored_data::internal_error::RecordKey;
 use stored_data::proposal::{Proposal, prepare_deletion};
@@ -422,9 +423,9 @@ impl Tasks {
             Reason::Quota => OverQuota::of(refused).into(),
             Reason::Erasing => cluster::node::ProposeError::Erasing.into(),
             Reason::StaleIncarnation => cluster::node::ProposeError::NotMember.into(),
-            _ => Error::Refused {
+            _ => Error::Cluster(ClusterError::Refused {
                 reason: refused.reason,
-            },
+            }),
         }
     }
 

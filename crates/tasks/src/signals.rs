@@ -8,6 +8,7 @@ use common::util::clock::now_ms;
 use runs::run::program::inbox_message;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
+use stored_data::cluster_error::ClusterError;
 
 use super::{Error, QuestionId, StateConflict, Task, TaskId, Tasks};
 
@@ -97,7 +98,7 @@ impl Tasks {
                 .await
             {
                 Ok(()) => return self.load_local(id).await.map_err(Error::after_commit),
-                Err(Error::Refused { reason }) if reason == i32::from(Reason::Conflict) => {}
+                Err(Error::Cluster(ClusterError::Refused { reason })) if reason == i32::from(Reason::Conflict) => {}
                 Err(Error::Full { .. }) => return Err(Error::SignalsFull),
                 Err(error) => return Err(error),
             }

@@ -49,11 +49,7 @@ pub(super) fn code_only_description(
     overrides: &LimitOverrides,
     has_session: bool,
 ) -> String {
-    let state = if has_session {
-        "Variables and files persist between calls."
-    } else {
-        "Variables and files are discarded after the run."
-    };
+    let state = code_only_state(has_session);
     let wording = Wording {
         inputs: "",
         search: SEARCH_IN_CODE,
@@ -67,6 +63,15 @@ pub(super) fn code_only_description(
         limits: format!("The limits are {}.", limits(config, overrides)),
     };
     describe(features, wording)
+}
+
+/// What becomes of variables and files, for a tool without the argument `session`.
+pub(super) fn code_only_state(has_session: bool) -> &'static str {
+    if has_session {
+        "Variables and files persist between calls."
+    } else {
+        "Variables and files are discarded after the run."
+    }
 }
 
 fn describe(features: Features<'_>, wording: Wording<'_>) -> String {

@@ -5,6 +5,7 @@ use common::util::duration;
 use runs::run::python_defaults;
 
 use super::TcpAccess;
+use super::description::code_only_state;
 use super::features::{Features, bounded_list, mount_access, secret_access, server_names};
 
 /// Approximate maximum length of the list of packages, which keeps the MCP tool within 400 tokens.
@@ -55,11 +56,7 @@ pub(super) fn code_only_description(
     overrides: &LimitOverrides,
     has_session: bool,
 ) -> String {
-    let state = if has_session {
-        "Variables and files persist between calls."
-    } else {
-        "Variables and files are discarded after the run."
-    };
+    let state = code_only_state(has_session);
     let defaults = python_defaults(config);
     format!(
         "{} {state}\n{}\nLong text is truncated, so filter in the code. The limits are {} and {} MB of memory.",

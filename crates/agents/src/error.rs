@@ -1,15 +1,15 @@
 //! Errors of the agent service, with their codes and hints.
 
-use cluster::node::{ProposeError, };
+use cluster::node::ProposeError;
 use cluster::proto::{Reason, Refused};
 use common::error_code::{CallerError, ErrorCode};
 use common::hint::Hint;
 use common::old_engine::EngineCapability;
 use models::ModelError;
 use runs::{files, run};
+use stored_data::blobs;
 use stored_data::cluster_error::ClusterError;
 use stored_data::quotas::OverQuota;
-use stored_data::blobs;
 
 use crate::projects;
 
@@ -151,7 +151,10 @@ impl Error {
             Reason::Conflict => Self::Changed,
             Reason::StaleIncarnation => ProposeError::NotMember.into(),
             Reason::Erasing => ProposeError::Erasing.into(),
-            _ => ClusterError::Refused { reason: refused.reason }.into(),
+            _ => ClusterError::Refused {
+                reason: refused.reason,
+            }
+            .into(),
         }
     }
 

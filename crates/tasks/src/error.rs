@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use cluster::node::{ProposeError, };
+use cluster::node::ProposeError;
 use cluster::schedule::MalformedSchedule;
-use cluster::state::{LABELS_MAX, };
+use cluster::state::LABELS_MAX;
 use common::error_code::{CallerError, ErrorCode};
 use common::hint::{Hint, HintName};
 use runs::run;
+use stored_data::blobs;
 use stored_data::cluster_error::ClusterError;
 use stored_data::quotas::OverQuota;
-use stored_data::blobs;
 
 use super::TaskId;
 use super::approvals::ApprovalError;

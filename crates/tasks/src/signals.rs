@@ -98,7 +98,8 @@ impl Tasks {
                 .await
             {
                 Ok(()) => return self.load_local(id).await.map_err(Error::after_commit),
-                Err(Error::Cluster(ClusterError::Refused { reason })) if reason == i32::from(Reason::Conflict) => {}
+                Err(Error::Cluster(ClusterError::Refused { reason }))
+                    if reason == i32::from(Reason::Conflict) => {}
                 Err(Error::Full { .. }) => return Err(Error::SignalsFull),
                 Err(error) => return Err(error),
             }

@@ -44,28 +44,20 @@ async fn the_run_of_a_cancelled_task_is_cancelled_and_is_not_repeated() {
         let task = fixture.get(&format!("/api/tasks/{id}")).await;
         assert!(!task.to_string().contains("`finally`"), "{task}");
 
-        let run_id = task["execution_id"].as_str().expect("an execution");
-        let run = fixture
-            .get(&format!("/api/executions/{run_id}?wait_ms=10000"))
-            .await;
-        assert_eq!(
-            [&run["status"], &run["error"]["code"]],
-            [status, code],
-            "{run}"
-        );
-        assert!(!run.to_string().contains("`finally`"), "{run}");
-        let listed = fixture
-            .get(&format!("/api/executions?status={status}"))
-            .await;
-        assert_eq!(listed["executions"][0]["execution_id"], run_id, "{listed}");
-        // One execution has parked the program, and one has ended it.
         let listed = fixture.get("/api/executions").await;
-        let runs = listed["executions"].as_array().expect("a list").iter();
-        assert_eq!(
-            runs.filter(|run| run["task_id"] == id).count(),
-            2,
-            "{listed}"
-        );
+        let all = listed["executions"].as_array().expect("a list").iter();
+        let runs: Vec<_> = all.filter(|run| run["task_id"] == id).collect();
+        // One execution has parked the program, and the newer one has ended it.
+        assert_eq!(runs.len(), 2, "{listed}");
+        let run_id = runs[0]["execution_id"].as_str().expect("an id");
+        let path = format!("/api/executions/{run_id}?wait_ms=10000");
+        let run = fixture.get(&path).await;
+        let end = [&run["status"], &run["error"]["code"]];
+        assert_eq!(end, [status, code], "{run}");
+        assert!(!run.to_string().contains("`finally`"), "{run}");
+        let path = format!("/api/executions?status={status}");
+        let listed = fixture.get(&path).await;
+        assert_eq!(listed["executions"][0]["execution_id"], run_id, "{listed}");
     }
 }
 

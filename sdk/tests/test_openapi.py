@@ -33,6 +33,7 @@ SCHEMA_NAMES = {
 ARGUMENT = "a parameter of the method, or set by the handle"
 OMITTED = {
     "CreateSessionBody": dict.fromkeys(["name", "from", "from_session_id", "commit"], ARGUMENT),
+    "ErrorBody": {"hint_name": "only for the command line, which has its own wording of hints"},
     "ExecutionBody": {"read_clock_or_random": "only in a replay for `session migrate`"},
     "ExecutionRequestBody": {
         **dict.fromkeys(["code", "session", "session_id", "tools"], ARGUMENT),

@@ -33,12 +33,14 @@ def status(node):
 
 @pytest.mark.parametrize("in_session", [False, True])
 def test_a_repeated_run_shows_only_its_last_attempt(in_session):
+    fields = {**LIMITS, "separate_output": True}
     with javascript_node(*FLAGS) as node:
-        replies = at_once(6, lambda number: node.client.run(STAMPED, **LIMITS, **({"session": f"s{number}"} if in_session else {})))
+        replies = at_once(6, lambda number: node.client.run(STAMPED, **fields, **({"session": f"s{number}"} if in_session else {})))
         assert [reply["status"] for reply in replies] == ["completed"] * 6, replies
         assert any(map(is_repeated, replies))
         for number, reply in enumerate(replies):
             assert reply["output"] == reply["result"] + "\n"
+            assert reply["stdout"] == reply["output"]
             if in_session:
                 assert node.client.result("stamp", language="javascript", session=f"s{number}") == reply["result"]
         assert "that load needs about" in status(node)

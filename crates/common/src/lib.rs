@@ -11,3 +11,4 @@ pub mod net;
 pub mod old_engine;
 pub mod removed;
 pub mod util;
+pub mod warnings;

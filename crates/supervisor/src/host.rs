@@ -41,13 +41,14 @@ pub trait RunHost: Sync {
         None
     }
 
-    /// Whether the run has changed and consumed nothing outside its process, so that it could start again.
-    fn may_repeat(&self) -> bool {
-        false
+    /// Whether the run has changed and consumed nothing outside its process, so that it could start again. By default,
+    /// a run does not wait for memory in order to do so.
+    fn may_repeat(&self, cause: RestartCause) -> bool {
+        cause == RestartCause::Collection && !self.called_out()
     }
 
-    /// Reports that the code starts again, after it was stopped and has waited this long for memory.
-    fn restart(&self, _waited: Duration) {}
+    /// Reports that the code starts again, after it has waited this long. Its output so far is from a discarded attempt.
+    fn restart(&self, _cause: RestartCause, _waited: Duration) {}
 
     /// Creates the run's call handler on its first call. The handler is dropped when the run ends, which cancels all
     /// open calls. It sends the worker only the data that the worker has requested.
@@ -75,6 +76,26 @@ pub trait RunHost: Sync {
     /// Called before a reply is sent to waiting code. Resolves once the run has a run slot again.
     fn reacquire_slot(&self) -> BoxFuture<'_, ()> {
         std::future::ready(()).boxed()
+    }
+}
+
+/// Why an attempt of a run is discarded, and its code starts again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RestartCause {
+    /// The node was short of memory.
+    Memory,
+    /// A garbage collection kept the run from being committed.
+    Collection,
+}
+
+impl RestartCause {
+    /// The line that follows the attempt's output, if that cannot be withdrawn.
+    pub fn notice(self) -> String {
+        let cause = match self {
+            Self::Memory => "the node ran short of memory",
+            Self::Collection => "a garbage collection could not be committed",
+        };
+        format!("{cause}, so the code starts again; the output above is from a discarded attempt")
     }
 }
 

@@ -50,8 +50,8 @@ pub use error::{Error, StartError};
 pub use frame_reader::{InvalidFrame, take_frame};
 pub use handle::Workers;
 pub use host::{
-    BlockingResult, CallHandler, CallMessage, DenyAllCalls, NullHost, ProtocolViolation, RunHost,
-    WorkerSender,
+    BlockingResult, CallHandler, CallMessage, DenyAllCalls, NullHost, ProtocolViolation,
+    RestartCause, RunHost, WorkerSender,
 };
 pub use process::priority::{SchedulingClass, request_low_latency, run_in_background};
 pub use process_image::EngineId;

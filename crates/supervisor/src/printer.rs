@@ -7,22 +7,19 @@ use crate::RunHost;
 /// Ends the host's output when it is dropped.
 pub struct Printer<'a> {
     host: &'a dyn RunHost,
-    received: usize,
-    /// How many lines and chunks the host has got, also from an earlier attempt.
-    forwarded: &'a mut usize,
+    has_printed: bool,
     is_shell_script: bool,
     is_in_line: bool,
 }
 
 impl<'a> Printer<'a> {
     /// Creates the printer for the run that `frame` starts.
-    pub fn new(host: &'a dyn RunHost, frame: &ToWorker, forwarded: &'a mut usize) -> Self {
+    pub fn new(host: &'a dyn RunHost, frame: &ToWorker) -> Self {
         let is_shell_script =
             matches!(&frame.frame, Some(to_worker::Frame::Run(run)) if run.shell_script.is_some());
         Self {
             host,
-            received: 0,
-            forwarded,
+            has_printed: false,
             is_shell_script,
             is_in_line: false,
         }
@@ -30,17 +27,14 @@ impl<'a> Printer<'a> {
 
     /// Whether the worker has sent any output.
     pub fn has_printed(&self) -> bool {
-        self.received > 0
+        self.has_printed
     }
 
     /// Passes a batch on.
     pub fn print(&mut self, console: Console) {
         for line in console.lines {
-            self.received += 1;
-            if self.received > *self.forwarded {
-                *self.forwarded = self.received;
-                self.forward(line);
-            }
+            self.has_printed = true;
+            self.forward(line);
         }
     }
 

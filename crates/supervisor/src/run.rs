@@ -41,8 +41,6 @@ pub struct Collection {
     pub timeout: Duration,
     /// Whether the collection has started.
     pub has_begun: bool,
-    /// Console lines already forwarded. If the run is retried without a collection, this many lines are skipped.
-    pub lines_forwarded: usize,
 }
 
 /// Builds the frame for a request. It allows a session's process to collect garbage after the run.
@@ -141,7 +139,7 @@ pub async fn drive(
         limits.memory_bytes_max,
     );
     let mut deadline = pin!(tokio::time::sleep(limits.timeout));
-    let mut printer = Printer::new(host, frame, &mut collection.lines_forwarded);
+    let mut printer = Printer::new(host, frame);
     let mut violation = pin!(monitor.violation(limits.memory_bytes_max, host));
     let is_cancelled = loop {
         tokio::select! {

@@ -15,7 +15,7 @@ use crate::process::memory::{MemoryEstimator, MemoryMonitor};
 use crate::process::priority::Priority;
 use crate::process::{CpuClock, Process, cpu_time, proc_file, tracked};
 use crate::session::{CommitRefusal, process_group};
-use crate::{OomCause, Outcome, RunHost, ticker};
+use crate::{OomCause, Outcome, RestartCause, RunHost, ticker};
 
 /// How often a run's memory is checked. Most runs finish before the first check.
 pub const MEMORY_PERIOD: Duration = Duration::from_millis(10);
@@ -109,7 +109,7 @@ impl RunMonitor {
                 let usage = MemoryUsage {
                     bytes,
                     bytes_max: memory_bytes_max,
-                    may_repeat: host.may_repeat(),
+                    may_repeat: host.may_repeat(RestartCause::Memory),
                 };
                 claim.report_worker(usage, self.pid);
             }

@@ -257,8 +257,7 @@ impl Tasks {
                 .ok();
             if let Some(step) = taken.as_ref().and_then(|it| it.reply.step.as_ref()) {
                 let warnings = &mut task.progress.warnings;
-                warnings.extend(step.discarded_signals.warnings());
-                warnings.extend(step.repeats.warnings());
+                warnings.extend(step.all_warnings());
                 warnings.extend(session_warning.map(str::to_owned));
                 for approval in &mut task.progress.approvals {
                     approval.warning = overtaking;
@@ -273,7 +272,7 @@ impl Tasks {
                 .map(|it| it.reply)
                 .filter(|it| it.result_text.is_some());
         } else if let Some(step) = step.filter(|_| task.status != TaskStatus::Succeeded) {
-            self.add_repeat_warnings(&mut task, step).await;
+            self.add_step_warnings(&mut task, step).await;
         }
         Ok(task)
     }

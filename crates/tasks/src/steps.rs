@@ -87,9 +87,9 @@ impl Tasks {
         Ok(steps)
     }
 
-    /// Adds the last step's warnings about repeated requests to a task that was stopped without a report of its own.
+    /// Adds the last step's warnings to a task that was stopped without a report of its own.
     #[boxed]
-    pub(super) async fn add_repeat_warnings(&self, task: &mut super::Task, last_step: HeapId) {
+    pub(super) async fn add_step_warnings(&self, task: &mut super::Task, last_step: HeapId) {
         if task
             .report
             .as_ref()
@@ -98,7 +98,11 @@ impl Tasks {
             && let Ok(committed) = load_step(sessions, last_step).await
             && let Some(step) = committed.reply.step
         {
-            task.progress.warnings.extend(step.repeats.warnings());
+            let mut warnings = step.all_warnings();
+            if let Some(report) = &task.report {
+                warnings.retain(|warning| !report.warnings.contains(warning));
+            }
+            task.progress.warnings.extend(warnings);
         }
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use common::net::keepalive::Keepalive;
 use common::util::{hex, shorten};
+use common::warnings::Warnings;
 use egress::Failure;
 use egress::policy::Destination;
 use serde::{Deserialize, Serialize};
@@ -102,7 +103,7 @@ impl ConnectionTable {
                 json!({})
             }
             Ok(Request::Close { id, is_interrupted }) => {
-                self.state().close(id, is_interrupted);
+                self.state().close(id, is_interrupted, &self.warnings);
                 json!({})
             }
             _ => {
@@ -185,10 +186,11 @@ impl ConnectionTable {
             is_in_doubt |= entry.has_write_in_doubt();
         }
         if let Some(warning) = warning {
-            state.warnings.add(warning);
+            self.warnings.add(warning);
         }
         if is_in_doubt {
-            state.warnings.add(warnings::broken_after_write(&name));
+            self.warnings
+                .add_critical(warnings::broken_after_write(&name));
         }
         resumption
     }
@@ -237,14 +239,13 @@ impl TableState {
         entry.is_some_and(|entry| entry.connection.is_unanswered_after(received))
     }
 
-    fn close(&mut self, id: u32, is_interrupted: bool) {
+    fn close(&mut self, id: u32, is_interrupted: bool, of_run: &Warnings) {
         let Some(entry) = self.entries.remove(&id).filter(Entry::has_write_in_doubt) else {
             return;
         };
         let server = &entry.connection.destination;
         if is_interrupted {
-            self.warnings
-                .add(warnings::broken_after_write(&server.to_string()));
+            of_run.add_critical(warnings::broken_after_write(&server.to_string()));
         } else if !self.abandoned.contains(server) && self.abandoned.len() < LISTED_MAX {
             self.abandoned.push(server.clone());
         }

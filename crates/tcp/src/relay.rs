@@ -243,7 +243,7 @@ impl Relay<'_> {
                 Err(failure) => return failure,
             };
             if self.connection.is_login && asks_for_other_servers(&action) {
-                self.table.warn(warnings::other_servers(self.to()));
+                self.table.warnings.add(warnings::other_servers(self.to()));
             }
             if !self.is_safe && expects_answer(&action) {
                 if let Err(failure) = self.before_unsafe_write(!has_written).await {
@@ -276,7 +276,7 @@ impl Relay<'_> {
         if state.abandoned.contains(self.to()) {
             state.abandoned.retain(|server| server != self.to());
             let warning = warnings::broken_after_write(&self.to().to_string());
-            state.warnings.add(warning);
+            self.table.warnings.add_critical(warning);
         }
         Ok(())
     }
@@ -290,7 +290,7 @@ impl Relay<'_> {
                 discard_journal(self.context);
             }
             if self.connection.take_masked() {
-                self.table.warn(warnings::masked(self.to()));
+                self.table.warnings.add(warnings::masked(self.to()));
             }
             self.pacer.before_input().await;
             let continues = match event {
@@ -317,10 +317,12 @@ impl Relay<'_> {
         if let Some(entry) = state.entries.get_mut(&self.id) {
             if was_usable && entry.has_write_in_doubt() {
                 let warning = warnings::broken_after_write(&self.to().to_string());
-                state.warnings.add(warning);
+                self.table.warnings.add_critical(warning);
             } else if was_usable && entry.has_written && self.connection.is_in_conversation() {
                 // An opaque server's input may have been only a part of its answer.
-                state.warnings.add(warnings::broken_in_use(self.to()));
+                self.table
+                    .warnings
+                    .add_critical(warnings::broken_in_use(self.to()));
             }
             entry.has_written = false;
         }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use common::caller::Owner;
 use common::fair_semaphore::FairPermit;
+use common::warnings::Warnings;
 use egress::policy::{Destination, Policy};
 use egress::{Egress, Failure, FailureCode};
 use futures::future::BoxFuture;
@@ -13,7 +14,7 @@ use serde_json::{Map, Value, json};
 
 use crate::connection::Connection;
 use crate::locked;
-use crate::warnings::{self, Warnings};
+use crate::warnings;
 
 /// Work that must complete before each write that is unsafe to repeat.
 pub type BeforeWrite =
@@ -24,6 +25,7 @@ pub struct ConnectionTable {
     pub(crate) egress: Egress,
     pub(crate) policy: Arc<Policy>,
     pub(crate) before_write: OnceLock<BeforeWrite>,
+    pub(crate) warnings: Warnings,
     state: Mutex<TableState>,
 }
 
@@ -36,7 +38,6 @@ pub(crate) struct TableState {
     pub abandoned: Vec<Destination>,
     /// The first server to which this execution has written something that is unsafe to repeat.
     pub first_written: Option<Destination>,
-    pub warnings: Warnings,
     pub is_closed: bool,
 }
 
@@ -83,12 +84,13 @@ impl KeptConnections {
 }
 
 impl ConnectionTable {
-    /// Creates an empty table for a run with this policy.
-    pub fn new(egress: Egress, policy: Arc<Policy>) -> Self {
+    /// Creates an empty table for a run with this policy and these warnings.
+    pub fn new(egress: Egress, policy: Arc<Policy>, warnings: Warnings) -> Self {
         Self {
             egress,
             policy,
             before_write: OnceLock::new(),
+            warnings,
             state: Mutex::default(),
         }
     }
@@ -224,34 +226,21 @@ impl ConnectionTable {
             .collect()
     }
 
-    /// The warnings so far, which a durable program stores with each step.
-    pub fn warnings(&self) -> Vec<String> {
-        self.state().warnings.0.clone()
-    }
-
-    /// Adds a warning, unless the execution already has it.
-    pub fn warn(&self, warning: String) {
-        self.state().warnings.add(warning);
-    }
-
     /// Warns that the writes of an execution that was stopped are not undone with its other changes.
     pub fn warn_of_lasting_writes(&self) {
-        let state = &mut *self.state();
-        if let Some(server) = &state.first_written {
-            state.warnings.add(warnings::not_undone(server));
+        if let Some(server) = &self.state().first_written {
+            self.warnings.add_critical(warnings::not_undone(server));
         }
     }
 
-    /// Takes the warnings of an execution whose code has ended, including those about unanswered writes.
-    pub fn take_warnings(&self) -> Vec<String> {
-        let state = &mut *self.state();
-        for entry in state.entries.values_mut() {
+    /// Warns of the writes that have no answer, once the execution's code has ended.
+    pub fn warn_of_unanswered_writes(&self) {
+        for entry in self.state().entries.values_mut() {
             if entry.has_write_in_doubt() {
                 let warning = warnings::unanswered(&entry.connection.destination);
-                state.warnings.add(warning);
+                self.warnings.add_critical(warning);
             }
             entry.has_written = false;
         }
-        std::mem::take(&mut state.warnings.0)
     }
 }

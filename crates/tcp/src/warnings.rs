@@ -5,27 +5,6 @@ use std::time::Duration;
 use egress::Failure;
 use egress::policy::Destination;
 
-/// Maximum number of warnings of one execution. A pool's connections share theirs.
-const WARNINGS_MAX: usize = 8;
-const MORE: &str = "further TCP connections were lost, or have writes that may have taken effect";
-
-/// Distinct warnings, in the order in which they arose.
-#[derive(Default)]
-pub(crate) struct Warnings(pub Vec<String>);
-
-impl Warnings {
-    pub fn add(&mut self, warning: String) {
-        let warning = if self.0.len() < WARNINGS_MAX || self.0.contains(&warning) {
-            warning
-        } else {
-            MORE.to_owned()
-        };
-        if !self.0.contains(&warning) {
-            self.0.push(warning);
-        }
-    }
-}
-
 /// The node does not have a connection that the heap has left open.
 pub(crate) fn lost(name: &str, idle: Duration) -> String {
     format!(

@@ -100,9 +100,8 @@ async fn check_done(done: Done) {
     }
     let (_, workspace) = FIXTURE.workspace(request);
     workspace.supply_pack(Pack::new(PACK_CONTENTS, PackEncoding::Plain));
-    let mut warnings = Vec::new();
     let delivered = workspace
-        .deliver(&done, RESULT_BYTES_MAX as u64, false, &mut warnings)
+        .deliver(&done, RESULT_BYTES_MAX as u64, false, &Default::default())
         .await;
     let mut reply = fuzzing::reply(Outcome::Done(done), RESULT_BYTES_MAX as u64, is_script);
     reply.delivered = delivered.unwrap_or_default().attachments;

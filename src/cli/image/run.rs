@@ -48,6 +48,10 @@ impl RunHost for Terminal {
     fn called_out(&self) -> bool {
         false
     }
+
+    fn restart(&self, cause: supervisor::RestartCause, _: std::time::Duration) {
+        eprintln!("mcp-v8: {}", cause.notice());
+    }
 }
 
 /// Runs code in a session restored from an image, and saves the resulting image if `--save` is given.

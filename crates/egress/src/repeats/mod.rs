@@ -11,6 +11,7 @@ mod warning;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
+use common::warnings::Warnings;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use worker_protocol::to_worker::Frame;
@@ -29,8 +30,6 @@ use crate::{Effect, FailureCode, ReplyHead};
 const LOST_MAX: usize = 1024;
 /// The number of answered calls that are remembered, because the code may abort one before it reads the answer.
 const ANSWERED_MAX: usize = 256;
-/// Maximum number of warnings that name a request.
-const WARNINGS_MAX: usize = 5;
 /// Identical requests that start closer together than this are concurrent on purpose.
 const OVERLAP_MS_MIN: u64 = 50;
 
@@ -385,13 +384,13 @@ impl RepeatTracker {
     fn add_hazard(&mut self, hazard: Hazard, what: &str) {
         let entry = (hazard, what.to_owned());
         // One more than is shown, to tell that the list is incomplete.
-        if self.hazards.len() <= WARNINGS_MAX && !self.hazards.contains(&entry) {
+        if self.hazards.len() <= Warnings::CRITICAL_MAX && !self.hazards.contains(&entry) {
             self.hazards.push(entry);
         }
     }
 
-    /// The warnings for the caller.
-    pub fn warnings(&self) -> Vec<String> {
+    /// Adds the warnings that are due if the code ends now. A later response can still settle a lost request.
+    pub fn warn(&self, warnings: &Warnings) {
         let in_flight = self
             .open
             .values()
@@ -408,18 +407,9 @@ impl RepeatTracker {
             .map(|(hazard, what)| (*hazard, what))
             .chain(in_flight)
             .chain(unanswered.map(|lost| (Hazard::Unanswered, &lost.what)));
-        let mut warnings = Vec::new();
-        for warning in all.map(|(hazard, what)| hazard.describe(what)) {
-            if warnings.contains(&warning) {
-                continue;
-            }
-            if warnings.len() == WARNINGS_MAX {
-                warnings.push("further requests lost their responses or were repeated".to_owned());
-                break;
-            }
-            warnings.push(warning);
+        for (hazard, what) in all {
+            warnings.add_critical(hazard.describe(what));
         }
-        warnings
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use common::util::clock::now_ms;
+use common::warnings::Warnings;
 use worker_protocol::to_worker::Frame;
 use worker_protocol::{BodyChunk, Call, Close};
 
@@ -193,10 +194,10 @@ impl RunRepeats {
         }
     }
 
-    /// Ends the tracking, and returns the warnings for the run's reply.
-    pub fn take_warnings(&self) -> Vec<String> {
-        self.state()
-            .take()
-            .map_or_else(Vec::new, |state| state.tracker.warnings())
+    /// Ends the tracking, and adds its warnings to the run's.
+    pub fn end(&self, warnings: &Warnings) {
+        if let Some(state) = self.state().take() {
+            state.tracker.warn(warnings);
+        }
     }
 }

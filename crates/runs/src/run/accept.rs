@@ -6,6 +6,7 @@ use std::time::Duration;
 use base::erased::{self, boxed};
 use common::caller::{Owner, RequestId};
 use common::fair_semaphore::FairPermit;
+use common::warnings::Warnings;
 use sessions::{SessionLock, StatefulRun, Target};
 use stored_data::quotas::MeteredRun;
 use supervisor::{RunAction, RunRequest};
@@ -138,6 +139,7 @@ impl Runs {
             template_allowlists: template.as_ref().map(|start| &start.allowlists),
             workspace: &workspace,
             grant: grant.as_deref(),
+            warnings: Warnings::default(),
         };
         let mut context = RunContext::new(inner, &scope, limits, routing.elapsed)?;
         context.commands.commit_files_of(routing.commits_files_of);

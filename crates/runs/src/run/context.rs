@@ -4,6 +4,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use common::warnings::Warnings;
 use egress::secrets::Secrets;
 use egress::{CallContext, CallLog, Egress, Failure, FailureCode, MayCall, StoredJournal};
 use sessions::phases::{Phase, PhaseTimer};
@@ -36,6 +37,7 @@ pub(super) struct RunContext {
     pub secrets: Arc<Secrets>,
     /// The run's share of the node's memory.
     pub memory: MemoryClaim,
+    pub warnings: Warnings,
     /// The log of the code's host calls.
     pub call_log: Arc<CallLog>,
     /// Set if the run must commit a marker before its first side effect.
@@ -138,6 +140,7 @@ impl RunContext {
             secrets: Arc::clone(node.egress.secrets()),
             memory: node.memory.claim(&request.owner, ClaimKind::Run),
             calls,
+            warnings: scope.warnings.clone(),
             call_log,
             client: features.client,
             features_json,

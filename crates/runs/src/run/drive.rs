@@ -104,7 +104,7 @@ impl FinishGuard {
     ) -> Result<StoredReply, Error> {
         let mut delivery = Delivery::default();
         let mut random_state_packages = Vec::new();
-        let mut warnings = Vec::new();
+        let warnings = &self.record.context.warnings;
         let is_paused = matches!(&ended, Outcome::Done(done) if done.paused.is_some());
         if let Outcome::Done(done) = &ended {
             self.record.context.commands.require_no_conflict()?;
@@ -113,19 +113,19 @@ impl FinishGuard {
                 return Err(sessions::PythonError::OldEngine.into());
             }
             if done.has_loaded_python && self.record.context.could_use_python_template {
-                warnings.push(super::python::slow_start_warning());
+                warnings.add(super::python::slow_start_warning());
             }
             if limits.is_python && done.python_glue_revision == 0 && !is_paused {
-                warnings.push(EngineCapability::PythonFixes.missing().to_owned());
+                warnings.add(EngineCapability::PythonFixes.missing().to_owned());
             }
             random_state_packages = sessions::bounded_package_names(&done.random_state_packages);
             let bytes_max = limits.run.result_bytes_max;
             let is_in_session = matches!(self.record.context.origin, Some(Scope::Session(_)));
             delivery = workspace
-                .deliver(done, bytes_max, is_in_session, &mut warnings)
+                .deliver(done, bytes_max, is_in_session, warnings)
                 .await?;
             if self.record.context.cleanup.has_using && !done.supports_top_level_using {
-                warnings.push(EngineCapability::TopLevelUsing.missing().to_owned());
+                warnings.add(EngineCapability::TopLevelUsing.missing().to_owned());
             }
             // An older engine has run nothing, and a commit would put the script into the session's history.
             if limits.script_timeout_ms_max.is_some() {
@@ -137,11 +137,14 @@ impl FinishGuard {
                 }
             }
         }
-        warnings.extend(self.record.restart_warning());
-        warnings.extend(self.record.context.commands.take_warnings());
-        warnings.extend(self.record.context.call_log.repeats.take_warnings());
+        self.record.context.commands.warn_of_missing_access();
+        self.record.context.call_log.repeats.end(warnings);
         if !is_paused {
-            warnings.extend(self.record.context.connections.table.take_warnings());
+            self.record
+                .context
+                .connections
+                .table
+                .warn_of_unanswered_writes();
         }
         let read_clock_or_random = match (&ended, &self.record.context.calls) {
             (Outcome::Done(done), CallMode::Repeated(_)) => done.read_clock_or_random,
@@ -162,7 +165,12 @@ impl FinishGuard {
             outcome::report_undelivered(&mut reply, &delivery.undelivered);
         }
         reply.random_state_packages = random_state_packages;
-        reply.warnings.append(&mut warnings);
+        if is_paused {
+            // The worker does not raise its warnings again in the next slice.
+            warnings.extend(reply.warnings.iter().cloned());
+        } else {
+            self.record.attach_warnings(&mut reply);
+        }
         self.record.context.commands.attach_streams(&mut reply);
         self.record.context.commands.attach_processes(&mut reply);
         if !is_paused && let Some(svg) = svg::source(&reply) {

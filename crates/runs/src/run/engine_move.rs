@@ -30,9 +30,7 @@ pub(super) async fn prepare(
     }
     let notice = sessions.move_notice(session).await?;
     if let Some(notice) = &notice {
-        // These are the warnings that a durable program retains from step to step.
-        let warnings = &guard.record.context.connections.table;
-        warnings.warn(notice.text.clone());
+        guard.record.context.warnings.add(notice.text.clone());
     }
     Ok(notice)
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use common::warnings::Warnings;
 use egress::{HostCall, Operations};
 use serde_json::{Map, Value};
 use sessions::{SessionId, SessionLock};
@@ -50,6 +51,8 @@ pub struct RunScope<'a> {
     pub workspace: &'a Arc<Workspace>,
     /// Set if the run has a stdio client's access, which may exclude features that the node has.
     pub grant: Option<&'a Grant>,
+    /// The run's warnings. They reach the caller however the run ends, also after the steps of a task.
+    pub warnings: Warnings,
 }
 
 impl RunScope<'_> {

@@ -73,6 +73,7 @@ mod stateful;
 mod streams;
 mod svg;
 mod template;
+mod transcript;
 mod types;
 
 pub(crate) use self::commands::CommandsError;

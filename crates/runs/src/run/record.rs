@@ -11,7 +11,9 @@ use futures::future::BoxFuture;
 use sessions::{HeapId, Position};
 use stored_data::quotas::{MeteredRun, QuotaError};
 use supervisor::memory_budget::MemoryClaim;
-use supervisor::{BlockingResult, CallHandler, RunHost, SchedulingClass, WorkerSender};
+use supervisor::{
+    BlockingResult, CallHandler, RestartCause, RunHost, SchedulingClass, WorkerSender,
+};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -20,9 +22,8 @@ use worker_protocol::{BlockingCall, ConsoleLevel, ConsoleLine, Topic};
 use super::context::{CallMode, RunContext};
 use super::key::Key;
 use super::output::{Cursor, Output};
-use super::restarts::Restarts;
 use super::slot_holder::SlotHolder;
-use super::streams::SeparateStreams;
+use super::transcript::Transcript;
 use super::{
     Error, Event, Execution, ExecutionId, OutputPage, OutputQuery, RequestSummary, Status,
     StoredReply, outcome,
@@ -76,15 +77,8 @@ pub(super) enum Retention {
 struct State {
     /// Everything except the console output.
     execution: Execution,
-    output: Output,
-    /// Replaces `output` when the execution finishes.
-    final_output: Option<Box<Output>>,
-    /// What `final_output` has replaced. Followers keep reading it, because their positions refer to it.
-    own_output: Option<Box<Output>>,
-    /// The console output as separate streams, until they move into the reply.
-    streams: Option<Box<SeparateStreams>>,
+    transcript: Transcript,
     not_run: Option<Error>,
-    restarts: Restarts,
 }
 
 /// How an execution ended.
@@ -147,19 +141,13 @@ impl RunHost for ExecutionRecord {
     }
 
     fn print(&self, line: ConsoleLine) {
-        {
-            let mut state = self.state();
-            state.output.push(&line);
-            if let Some(streams) = &mut state.streams {
-                streams.push_console(&line);
-            }
-        }
+        self.state().transcript.print(&line);
         self.printed.notify_waiters();
     }
 
     fn end_output(&self) {
         // Followers are woken when the execution finishes.
-        self.state().output.end_line();
+        self.state().transcript.output_mut().end_line();
     }
 
     fn called_out(&self) -> bool {
@@ -170,15 +158,12 @@ impl RunHost for ExecutionRecord {
         Some(&self.context.memory)
     }
 
-    fn may_repeat(&self) -> bool {
+    fn may_repeat(&self, _: RestartCause) -> bool {
         !self.has_used_host.load(Ordering::Relaxed) && !self.called_out()
     }
 
-    fn restart(&self, waited: Duration) {
-        {
-            let state = &mut *self.state();
-            state.restarts.record(waited, &mut state.output);
-        }
+    fn restart(&self, cause: RestartCause, waited: Duration) {
+        self.state().transcript.restart(cause, waited);
         self.printed.notify_waiters();
     }
 
@@ -267,10 +252,11 @@ impl ExecutionRecord {
         if let (Some(marker), CallMode::Open(_, calls)) = (&context.marker, &mut context.calls) {
             calls.before_calls = Some(Arc::clone(marker).before_calls(cancel.clone()));
         }
-        let output = Output::new(context.limits.output_bytes_max);
-        let streams = context
-            .separates_console_output
-            .then(|| Box::new(SeparateStreams::new(context.limits.output_bytes_max)));
+        let transcript = Transcript::new(
+            context.limits.output_bytes_max,
+            context.separates_console_output,
+            context.warnings.clone(),
+        );
         Self {
             id,
             owner: request.owner.clone(),
@@ -299,27 +285,31 @@ impl ExecutionRecord {
                     reply: StoredReply::new(Status::Queued),
                     is_replayed: false,
                 },
-                output,
-                final_output: None,
-                own_output: None,
-                streams,
+                transcript,
                 not_run: None,
-                restarts: Restarts::default(),
             }),
             printed: Notify::new(),
             finished: Notify::new(),
         }
     }
 
-    /// The warning for a run that was repeated for lack of memory.
-    pub fn restart_warning(&self) -> Option<String> {
-        self.state().restarts.warning()
+    /// Adds the warnings so far to a reply that is about to be committed. Otherwise, [`Self::finish`] does that.
+    pub fn attach_warnings(&self, reply: &mut StoredReply) {
+        self.state()
+            .transcript
+            .warnings()
+            .append_to(&mut reply.warnings);
+    }
+
+    /// The warnings so far, for a step of a durable program.
+    pub fn stored_warnings(&self) -> Vec<String> {
+        self.state().transcript.warnings().to_stored()
     }
 
     /// Locks the state for a reader of the output, whose positions must stay valid from then on.
     fn read_output(&self) -> MutexGuard<'_, State> {
         let mut state = self.state();
-        state.restarts.is_output_read |= state.output.bytes_total() > 0;
+        state.transcript.mark_read();
         state
     }
 
@@ -334,15 +324,13 @@ impl ExecutionRecord {
     /// Sets the output that the last execution of a durable program reports: that of the whole program. It takes effect
     /// together with the final status, because a task's log appends a running execution's output to that of the steps.
     pub fn set_final_output(&self, output: Output) {
-        self.state().final_output = Some(Box::new(output));
+        self.state().transcript.set_final_output(output);
     }
 
     /// Moves the separate streams of the console into a reply that is about to be committed. Otherwise,
     /// [`Self::finish`] does that.
     pub fn attach_console_streams(&self, reply: &mut StoredReply) {
-        if let Some(streams) = self.state().streams.take() {
-            streams.attach(reply);
-        }
+        self.state().transcript.attach_streams(reply);
     }
 
     /// Reports the run's total CPU time so far to the owner's quotas.
@@ -402,23 +390,6 @@ impl ExecutionRecord {
             if state.execution.reply.status.is_final() {
                 return None;
             }
-            if let Some(output) = state.final_output.take() {
-                let mut own = std::mem::replace(&mut state.output, *output);
-                own.shrink();
-                state.own_output = Some(Box::new(own));
-            }
-            if end.is_replayed {
-                // Replace the output with that of the original run.
-                let text = std::mem::take(&mut end.reply.output);
-                state.output = Output::new(u64::MAX);
-                state.output.write(ConsoleLevel::Log, &text);
-            }
-            state.output.shrink();
-            let own_bytes = state
-                .own_output
-                .as_ref()
-                .map_or(0, |own| own.retained_bytes());
-            let output_bytes = (state.output.retained_bytes() + own_bytes) as u64;
             if let Some(Error::Superseded { by }) = end.not_run {
                 state.execution.superseded_by = Some(by);
             }
@@ -426,9 +397,17 @@ impl ExecutionRecord {
             let has_run = state.execution.started_at_ms.is_some()
                 && end.not_run.is_none()
                 && !end.is_replayed;
-            if let Some(streams) = state.streams.take().filter(|_| has_run) {
-                streams.attach(&mut end.reply);
+            state
+                .transcript
+                .warnings()
+                .append_to(&mut end.reply.warnings);
+            if has_run {
+                state.transcript.attach_streams(&mut end.reply);
             }
+            let replayed = end
+                .is_replayed
+                .then(|| std::mem::take(&mut end.reply.output));
+            let output_bytes = state.transcript.finish(replayed);
             if has_run
                 && self.context.cleanup.is_skipped_by(end.reply.status)
                 && !end.reply.is_thrown_cancellation()
@@ -489,7 +468,7 @@ impl ExecutionRecord {
             notified.as_mut().enable();
             {
                 let state = self.read_output();
-                let output = state.followed_output();
+                let output = state.transcript.followed_output();
                 let events = output.next(cursor);
                 if !events.is_empty() {
                     return Some(events);
@@ -515,25 +494,31 @@ impl ExecutionRecord {
 
     /// The level of the output's unfinished line.
     pub fn line_level(&self) -> Option<ConsoleLevel> {
-        self.state().output.line_level()
+        self.state().transcript.output().line_level()
     }
 
     /// Continues the line that a resumed program began in an earlier execution.
     pub fn continue_line(&self, level: Option<ConsoleLevel>) {
-        self.state().output.continue_line(level);
+        self.state().transcript.output_mut().continue_line(level);
     }
 
     pub fn cursor_after(&self, seq: u64) -> Cursor {
-        self.read_output().followed_output().cursor_after(seq)
+        self.read_output()
+            .transcript
+            .followed_output()
+            .cursor_after(seq)
     }
 
     pub fn page(&self, query: OutputQuery) -> (OutputPage, Status) {
         let state = self.read_output();
-        (state.output.page(query), state.execution.reply.status)
+        (
+            state.transcript.output().page(query),
+            state.execution.reply.status,
+        )
     }
 
     pub fn output_bytes_total(&self) -> u64 {
-        self.read_output().output.bytes_total()
+        self.read_output().transcript.output().bytes_total()
     }
 
     pub fn not_run(&self) -> Option<Error> {
@@ -565,7 +550,7 @@ impl ExecutionRecord {
         let state = self.read_output();
         let mut view = state.snapshot();
         view.phases = Some(Box::new(self.context.phases.read()));
-        view.reply.output = state.output.render();
+        view.reply.output = state.transcript.output().render();
         if self.context.call_log.count() > 0 {
             view.reply.called_out |= self.called_out();
             view.reply.calls = self.context.call_log.records();
@@ -593,15 +578,11 @@ impl ExecutionRecord {
 }
 
 impl State {
-    fn followed_output(&self) -> &Output {
-        self.own_output.as_deref().unwrap_or(&self.output)
-    }
-
     fn snapshot(&self) -> Execution {
         let mut execution = self.execution.clone();
         if !execution.is_replayed {
-            execution.reply.output_bytes = self.output.bytes_total();
-            execution.reply.output_truncated = Some(self.output.bytes_dropped() > 0);
+            execution.reply.output_bytes = self.transcript.output().bytes_total();
+            execution.reply.output_truncated = Some(self.transcript.output().bytes_dropped() > 0);
         }
         execution
     }

@@ -546,9 +546,11 @@ impl Inner {
             let warning = "a call was not sent, because the run ended before the cluster had recorded its idempotency key";
             end.reply.warnings.push(warning.to_owned());
         }
-        end.reply
-            .warnings
-            .extend(record.context.call_log.repeats.take_warnings());
+        record
+            .context
+            .call_log
+            .repeats
+            .end(&record.context.warnings);
         let connections = &record.context.connections.table;
         if !matches!(
             end.reply.status,
@@ -556,7 +558,7 @@ impl Inner {
         ) {
             connections.warn_of_lasting_writes();
         }
-        end.reply.warnings.extend(connections.take_warnings());
+        connections.warn_of_unanswered_writes();
         connections.close();
         let status = end.reply.status;
         let Some(retained_bytes) = record.finish(end) else {

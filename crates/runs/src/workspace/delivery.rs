@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use common::error_code::{CallerError as _, ErrorCode};
 use common::hint::Hint;
+use common::warnings::Warnings;
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde::Deserialize;
 use worker_protocol::{Done, PICTURES_MAX, ResultFile, picture_type};
@@ -87,11 +88,11 @@ impl Workspace {
         done: &Done,
         bytes_max: u64,
         is_in_session: bool,
-        warnings: &mut Vec<String>,
+        warnings: &Warnings,
     ) -> Result<Delivery, Refusal> {
         let mut delivered = RunAttachments::default();
         let mut undelivered = Vec::new();
-        warnings.extend(self.take_mount_warning());
+        self.warn_of_mounts(warnings);
         warnings.extend(add_pictures(&mut delivered, done, bytes_max));
         if let Some(handed) = &done.handed {
             if let Some(file) = &handed.file {

@@ -7,6 +7,7 @@ use base::erased::spawn_blocking;
 use bytes::Bytes;
 use common::caller::Owner;
 use common::config::ProjectAccess;
+use common::warnings::Warnings;
 use egress::CallContext;
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde::de::DeserializeOwned;
@@ -466,14 +467,11 @@ impl Workspace {
         .await
     }
 
-    /// The warnings about what mounts have omitted from the run's listings, or refused.
-    pub(super) fn take_mount_warning(&self) -> Vec<String> {
+    /// Warns of what mounts have omitted from the run's listings, or refused.
+    pub(super) fn warn_of_mounts(&self, warnings: &Warnings) {
         let mut omitted = locked(&self.omitted);
-        let listings = omitted.take_warning();
-        listings
-            .into_iter()
-            .chain(omitted.take_refusals())
-            .collect()
+        warnings.extend(omitted.take_warning());
+        warnings.extend(omitted.take_refusals());
     }
 
     /// Loads a pack that the run has received, written or inherited, and refuses any other.

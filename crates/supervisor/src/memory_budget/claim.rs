@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::MemoryBudget;
 use super::entry::{ClaimKind, Consumer, Entry, MemoryUsage, Stage};
-use crate::{OomCause, Outcome, RunHost};
+use crate::{OomCause, Outcome, RestartCause, RunHost};
 
 /// Smaller users of memory never enter the ledger, so small runs pay nothing for it.
 const TRACKED_BYTES_MIN: u64 = 16 << 20;
@@ -239,7 +239,9 @@ pub struct Repeat<'a> {
 impl<'a> Repeat<'a> {
     /// Returns `None` unless the node's memory ended the run, the run has had no effect, and another attempt may fit.
     pub fn after(outcome: &Outcome, host: &'a dyn RunHost) -> Option<Self> {
-        if !matches!(outcome, Outcome::OutOfMemory(OomCause::System)) || !host.may_repeat() {
+        if !matches!(outcome, Outcome::OutOfMemory(OomCause::System))
+            || !host.may_repeat(RestartCause::Memory)
+        {
             return None;
         }
         let claim = host.memory()?;
@@ -257,7 +259,7 @@ impl<'a> Repeat<'a> {
         self.claim.update(|entry| entry.queue_repeat(started));
         let is_ready = self.claim.granted_without_slot(self.host, cancel).await;
         if is_ready {
-            self.host.restart(started.elapsed());
+            self.host.restart(RestartCause::Memory, started.elapsed());
         }
         is_ready
     }

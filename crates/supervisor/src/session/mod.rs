@@ -70,7 +70,7 @@ use tokio_util::sync::CancellationToken;
 use super::engine::Engine;
 use super::handle::Workers;
 use super::run::{self, Collection};
-use super::{FinishedRun, OomCause, Outcome, RunHost, RunRequest};
+use super::{FinishedRun, OomCause, Outcome, RestartCause, RunHost, RunRequest};
 
 /// Time limit for garbage collection after a run: about 100 times what a large heap needs.
 const COLLECTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -103,6 +103,8 @@ pub struct Session {
     collected_bytes: u64,
     /// Set until the worker collects by itself, so that a failing collection is not repeated after every run.
     has_collection_failed: bool,
+    /// Set if a collection has cost a run that had no side effects. Its caller may send it again, and must not fail alike.
+    skips_next_collection: bool,
     /// The process pre-forked from a run that has been neither committed nor aborted yet.
     undecided: Option<PreforkTask>,
     /// The previous process, whose teardown is being delayed.
@@ -160,6 +162,7 @@ impl Session {
             due_collection: None,
             collected_bytes: 0,
             has_collection_failed: false,
+            skips_next_collection: false,
             undecided: None,
             teardown: None,
             shadow: None,
@@ -245,9 +248,8 @@ impl Session {
 
     /// Runs code in a fork of the session.
     ///
-    /// If the run cannot be committed after garbage collection has started, it is retried without the collection. The
-    /// first attempt had no effect, unless it made an external call, in which case there is no retry. Dropping the
-    /// future kills the fork.
+    /// If the run cannot be committed after garbage collection has started, it is repeated without the collection, if
+    /// the host [allows that](RunHost::may_repeat). Dropping the future kills the fork.
     ///
     /// # Errors
     /// No fork was available. The code has not run.
@@ -265,12 +267,14 @@ impl Session {
         }
         let mut collection = Collection {
             timeout: COLLECTION_TIMEOUT,
-            ..Collection::default()
+            has_begun: false,
         };
+        if std::mem::take(&mut self.skips_next_collection) {
+            run::keep_garbage(&mut frame);
+        }
         let follows_collection = self.collected_bytes > 0;
         let ran = self.run_once(&frame, &limits, &mut collection, host, &cancel, true);
         let (mut ended, mut successor) = ran.await?;
-        let may_repeat = !cancel.is_cancelled() && !host.called_out();
         let is_node_short = matches!(ended.outcome, Outcome::OutOfMemory(OomCause::System));
         let is_collection_suspect = !is_node_short
             && successor.as_ref().is_err_and(|refusal| {
@@ -278,12 +282,18 @@ impl Session {
                     || (follows_collection && !matches!(refusal, CommitRefusal::NotDone))
             });
         self.has_collection_failed |= is_collection_suspect;
-        if is_collection_suspect && may_repeat {
+        if is_collection_suspect
+            && !cancel.is_cancelled()
+            && host.may_repeat(RestartCause::Collection)
+        {
+            host.restart(RestartCause::Collection, Duration::ZERO);
             run::keep_garbage(&mut frame);
             let cpu = ended.cpu;
             let ran = self.run_once(&frame, &limits, &mut collection, host, &cancel, true);
             (ended, successor) = ran.await?;
             ended.cpu += cpu;
+        } else if is_collection_suspect {
+            self.skips_next_collection = !host.called_out();
         }
         if let Ok(successor) = &mut successor {
             successor.due_collection = DueCollection::after(&frame, limits, &ended.outcome);
@@ -312,7 +322,7 @@ impl Session {
         }
         let mut collection = Collection {
             timeout: COLLECTION_TIMEOUT,
-            ..Collection::default()
+            has_begun: false,
         };
         let cancel = CancellationToken::new();
         let (ended, _) = self

@@ -47,6 +47,7 @@ fn call_context() -> (CallContext, Arc<ConnectionTable>) {
     let connections = Arc::new(ConnectionTable::new(
         FIXTURE.egress.clone(),
         Arc::clone(&policy),
+        Default::default(),
     ));
     let mut operations = Operations::default();
     operations.insert(Operation::Tcp, Arc::clone(&connections) as _);

@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use commands::{CommandSpec, NetworkFailures};
 use common::config::{CommandsConfig, Mount, ProjectAccess};
 use common::hint::Hint;
+use common::warnings::Warnings;
 
 use super::process::Process;
 use super::protected_files::ProtectedFiles;
@@ -117,10 +118,10 @@ impl AccessMonitor {
         self.evidence.has_unroutable_address |= failures.unroutable > 0;
     }
 
-    /// Returns the warnings for the evidence so far, and forgets that evidence.
-    pub fn take_warnings(&mut self) -> Vec<String> {
+    /// Adds the warnings for the evidence so far, and forgets that evidence.
+    pub fn warn(&mut self, warnings: &Warnings) {
         let (mounts, network) = self.take_findings();
-        mounts.into_iter().chain(network).collect()
+        warnings.extend(mounts.into_iter().chain(network));
     }
 
     /// Adds the warnings to the reply of a run that timed out. A longer timeout would not help a command that waits
@@ -321,8 +322,12 @@ mod tests {
         monitor.record_output(b"see /mnt/c\nls: /mn");
         monitor.record_output(b"t/b: No such file\n");
         assert_eq!(monitor.evidence.output_end.len(), SAMPLE_BYTES_MAX);
-        let warnings = monitor.take_warnings();
-        assert!(warnings[0].contains("`--commands-mounts a,b`"));
-        assert!(monitor.take_warnings().is_empty());
+        let mut take_warnings = || {
+            let warnings = Warnings::default();
+            monitor.warn(&warnings);
+            warnings.to_stored()
+        };
+        assert!(take_warnings()[0].contains("`--commands-mounts a,b`"));
+        assert!(take_warnings().is_empty());
     }
 }

@@ -9,6 +9,7 @@ use commands::checkout::{ChangedNames, Changes, Checkout, CheckoutKey, Tree};
 use commands::{BeforeConnect, CommandSpec, RunningCommand, SpawnError};
 use common::caller::{Identity, Owner};
 use common::old_engine::EngineCapability;
+use common::warnings::Warnings;
 use egress::{CallContext, CallLogEntry};
 use futures::FutureExt as _;
 use serde_json::json;
@@ -23,7 +24,7 @@ use super::process::Process;
 use super::protocol::{
     CommandEnd, CommandFailure, CommandLine, Events, Interest, Opened, Purpose, Request,
 };
-use super::warnings::{CommandWarnings, server_advice};
+use super::warnings::{omitted_files, server_advice, temporary_files};
 use super::{Commands, CommandsError, Reply, empty_reply, options_reply, reply_with};
 use crate::run::StoredReply;
 use crate::run::admission::{Admission, Admitted, RunSlot};
@@ -48,6 +49,7 @@ pub(super) struct LiveCommands {
     pub host_lists: Vec<Vec<String>>,
     /// Whether Python has `/mnt/data` as a link. Commands of all languages then get it, because they share kept sandboxes.
     pub has_data_link: bool,
+    pub warnings: Warnings,
     /// Locked after `state`, if both are held.
     pub access: Mutex<AccessMonitor>,
     pub state: Mutex<LiveState>,
@@ -63,7 +65,6 @@ pub(super) struct LiveState {
     running: HashMap<u64, Running>,
     /// The CPU time of the commands that have ended.
     cpu_time: Duration,
-    pub warnings: CommandWarnings,
     /// Determined together with `key`, because a checkout's top-level directories must not change.
     persist_tmp: bool,
     script: Option<ScriptRun>,
@@ -228,10 +229,9 @@ impl LiveCommands {
                 .sum::<Duration>()
     }
 
-    pub fn take_warnings(&self) -> Vec<String> {
-        let mut warnings = self.access().take_warnings();
-        warnings.append(&mut self.state().warnings.0);
-        warnings
+    /// Warns of the mounts and hosts that commands have lacked since the last call.
+    pub fn warn_of_missing_access(&self) {
+        self.access().warn(&self.warnings);
     }
 
     /// Adds to the reply of a run that timed out what its commands could not reach.
@@ -600,9 +600,7 @@ impl LiveCommands {
             .get(&id)
             .is_some_and(|command| command.is_sync);
         if is_sync && let Some(port) = self.process(id)?.listening_port(&[]) {
-            self.state()
-                .warnings
-                .add(server_advice(port, false).to_string());
+            self.warnings.add(server_advice(port, false).to_string());
         }
         self.send(id, |process| process.signal(signal))
     }
@@ -702,10 +700,9 @@ impl LiveCommands {
     }
 
     pub(super) fn warn_of_files(&self, changes: &Changes, discarded: &[String]) {
-        let state = &mut *self.state();
-        state.warnings.add_omitted_files(changes);
-        if state.persist_tmp {
-            state.warnings.add_temporary_files(discarded);
+        self.warnings.extend(omitted_files(changes));
+        if self.state().persist_tmp {
+            self.warnings.extend(temporary_files(discarded));
         }
     }
 

@@ -109,6 +109,7 @@ impl RunCommands {
                         .and_then(|program| program.session_id),
                     has_data_link: node.config.python.is_some()
                         && super::data_link::is_free(&config.workspace.mounts),
+                    warnings: run.warnings.clone(),
                     access: AccessMonitor::new(
                         run,
                         &node.config.workspace.mounts,
@@ -180,10 +181,10 @@ impl RunCommands {
         self.live().map(LiveCommands::cpu_time).unwrap_or_default()
     }
 
-    pub fn take_warnings(&self) -> Vec<String> {
-        self.live()
-            .map(LiveCommands::take_warnings)
-            .unwrap_or_default()
+    pub fn warn_of_missing_access(&self) {
+        if let Some(commands) = self.live() {
+            commands.warn_of_missing_access();
+        }
     }
 
     /// Fails if the worker has ignored the options of a `bash` run, in which case no command was started.

@@ -7,49 +7,35 @@ use common::old_engine::EngineCapability;
 use super::kept::{KeptProcess, distinct_names};
 use crate::diff::quoted_path;
 
-const WARNINGS_MAX: usize = 8;
+pub(super) fn omitted_files(changes: &Changes) -> Option<String> {
+    (changes.omitted_count > 0).then(|| {
+        format!(
+            "{} of the command's files cannot be stored and were deleted: {}",
+            changes.omitted_count,
+            changes.omitted.join(", ")
+        )
+    })
+}
 
-/// The first few distinct warnings about the commands of one run.
-#[derive(Default)]
-pub(super) struct CommandWarnings(pub Vec<String>);
+/// For a command whose `/tmp` should have persisted.
+pub(super) fn temporary_files(paths: &[String]) -> Option<String> {
+    (!paths.is_empty()).then(|| {
+        format!(
+            "the command's temporary files were discarded, including {}, because {}",
+            path_list(paths),
+            EngineCapability::PersistentTmp.missing()
+        )
+    })
+}
 
-impl CommandWarnings {
-    pub fn add_omitted_files(&mut self, changes: &Changes) {
-        if changes.omitted_count > 0 {
-            self.add(format!(
-                "{} of the command's files cannot be stored and were deleted: {}",
-                changes.omitted_count,
-                changes.omitted.join(", ")
-            ));
-        }
-    }
-
-    /// For a command whose `/tmp` should have persisted, which an engine of 0.3.0 cannot do.
-    pub fn add_temporary_files(&mut self, paths: &[String]) {
-        if !paths.is_empty() {
-            self.add(format!(
-                "the command's temporary files were discarded, including {}, because {}",
-                path_list(paths),
-                EngineCapability::PersistentTmp.missing()
-            ));
-        }
-    }
-
-    pub fn add_overwritten_files(&mut self, paths: &[String]) {
-        if !paths.is_empty() {
-            self.add(format!(
-                "background processes have changed or locked {}, but the session already had a newer version, which \
-                 has replaced theirs",
-                path_list(paths)
-            ));
-        }
-    }
-
-    pub fn add(&mut self, warning: String) {
-        if self.0.len() < WARNINGS_MAX && !self.0.contains(&warning) {
-            self.0.push(warning);
-        }
-    }
+pub(super) fn overwritten_files(paths: &[String]) -> Option<String> {
+    (!paths.is_empty()).then(|| {
+        format!(
+            "background processes have changed or locked {}, but the session already had a newer version, which has \
+             replaced theirs",
+            path_list(paths)
+        )
+    })
 }
 
 /// The remedy for a server that ran until it was killed. `may_keep` is whether the run could have kept its processes.

@@ -38,6 +38,7 @@ impl RunConnections {
         let table = Arc::new(ConnectionTable::new(
             node.egress.clone(),
             Arc::clone(policy),
+            scope.warnings.clone(),
         ));
         if let Some(settings) = ConnectionTable::announcement(&node.egress, policy) {
             features.announce("tcp", settings);
@@ -69,7 +70,11 @@ impl RunConnections {
             std::sync::LazyLock::new(|| egress::Egress::new(&Default::default()).unwrap());
         let policy = EGRESS.policy(std::iter::empty()).unwrap();
         Self {
-            table: Arc::new(ConnectionTable::new(EGRESS.clone(), policy)),
+            table: Arc::new(ConnectionTable::new(
+                EGRESS.clone(),
+                policy,
+                Default::default(),
+            )),
             keeper: ConnectionKeeper::new(None, EGRESS.limits().tcp_idle),
             owner: Owner::default(),
             predecessor: Mutex::default(),

@@ -7,6 +7,7 @@ use cluster::proto::{LetterKind, TaskAsk};
 use cluster::state::CONNECTIONS_CALL;
 use common::config::OnUnknown;
 use common::util::json_text;
+use common::warnings::Warnings;
 use egress::policy::Policy;
 use serde_json::Value;
 use sessions::Error;
@@ -36,6 +37,7 @@ pub(super) async fn settle(
     inbox: &TaskInbox,
     policy: &Policy,
     is_intact: bool,
+    warnings: &Warnings,
 ) -> Result<ConnectionVerdict, Error> {
     let doubts = doubts(&pending_calls.table(), policy, is_intact);
     if doubts.is_empty() {
@@ -79,7 +81,7 @@ pub(super) async fn settle(
                 if is_answered {
                     table.connections_in_doubt.clear();
                 }
-                table.connections.warn(format!(
+                warnings.add_critical(format!(
                     "the task {known}, and twice, because it resumed from that step; `unknown` in the host's [net] rule \
                      decides about that"
                 ));

@@ -11,7 +11,9 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use serde_json::json;
 use supervisor::memory_budget::MemoryClaim;
-use supervisor::{BlockingResult, CallHandler, RunHost, SchedulingClass, WorkerSender};
+use supervisor::{
+    BlockingResult, CallHandler, RestartCause, RunHost, SchedulingClass, WorkerSender,
+};
 use worker_protocol::{BlockingCall, ConsoleLine, Topic};
 
 use super::pending_calls::PendingCalls;
@@ -82,16 +84,16 @@ impl RunHost for SliceHost<'_> {
         self.record.memory()
     }
 
-    fn may_repeat(&self) -> bool {
+    fn may_repeat(&self, _: RestartCause) -> bool {
         !self.has_used_host.load(Ordering::Relaxed) && !self.called_out()
     }
 
-    fn restart(&self, waited: Duration) {
+    fn restart(&self, cause: RestartCause, waited: Duration) {
         self.output
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clear();
-        self.record.restart(waited);
+        self.record.restart(cause, waited);
     }
 
     fn calls(&self, to_code: WorkerSender) -> Box<dyn CallHandler> {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use common::warnings::Warnings;
 use egress::{CallIdempotencyKey, CallShape, Failure, FailureCode, RepeatTracker};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
@@ -87,9 +88,9 @@ pub struct Step {
     /// The requests whose responses were lost, and their repeats.
     #[serde(skip_serializing_if = "RepeatTracker::is_empty")]
     pub repeats: RepeatTracker,
-    /// The warnings about connections, up to this step.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub connection_warnings: Vec<String>,
+    /// The run's warnings up to this step, as [`Warnings::to_stored`] returns them.
+    #[serde(rename = "connection_warnings", skip_serializing_if = "Vec::is_empty")]
+    pub(super) warnings: Vec<String>,
     /// See `SessionHold.until_ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) hold_until_ms: Option<u64>,
@@ -130,6 +131,16 @@ impl DiscardedSignals {
 }
 
 impl Step {
+    /// The warnings of a task that has got as far as this step.
+    pub fn all_warnings(&self) -> Vec<String> {
+        let warnings = Warnings::default();
+        warnings.extend(self.warnings.iter().cloned());
+        self.repeats.warn(&warnings);
+        let mut all = self.discarded_signals.warnings();
+        warnings.append_to(&mut all);
+        all
+    }
+
     /// Approximate size in memory.
     pub fn bytes(&self) -> usize {
         self.open.iter().map(OpenCall::bytes).sum()

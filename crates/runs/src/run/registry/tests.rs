@@ -70,6 +70,7 @@ impl Fixture {
                     memory: MEMORY.claim(&Owner::default(), ClaimKind::Run),
                     connections: crate::run::connections::RunConnections::closed(),
                     secrets: Arc::default(),
+                    warnings: Default::default(),
                     call_log: Arc::default(),
                     features_json: String::new(),
                     separates_console_output: false,

@@ -59,6 +59,10 @@ impl RunHost for ConsoleRecorder {
     fn called_out(&self) -> bool {
         self.called_out
     }
+
+    fn restart(&self, _: crate::RestartCause, _: Duration) {
+        self.told.lock().expect("the lock is not poisoned").clear();
+    }
 }
 
 /// The factor by which an emulated machine stretches the durations in these tests.

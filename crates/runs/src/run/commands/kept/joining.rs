@@ -19,7 +19,7 @@ use crate::run::StoredReply;
 use crate::run::commands::live::LiveCommands;
 use crate::run::commands::packs::with_packs;
 use crate::run::commands::protocol::{CommandEnd, CommandFailure, CommandLine};
-use crate::run::commands::warnings::ended_processes;
+use crate::run::commands::warnings::{ended_processes, omitted_files};
 use crate::workspace::Workspace;
 
 /// A run's exclusive use of a kept sandbox. Dropping it ends a sandbox whose state no commit describes.
@@ -340,8 +340,8 @@ impl LiveCommands {
         }
         let (pause, changes) = hold.scan(pause, false, workspace).await?;
         hold.pause = Some(pause);
+        self.warnings.extend(omitted_files(&changes));
         let mut state = self.state();
-        state.warnings.add_omitted_files(&changes);
         state.processes.clone_from(&processes);
         if let Some(options) = state.keeping_options() {
             locked(&kept.agent_id).clone_from(&options.agent_id);

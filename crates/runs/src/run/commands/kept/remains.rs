@@ -372,7 +372,7 @@ impl LiveCommands {
         let processes = locked(&kept.processes).clone();
         if !processes.is_empty() {
             let notice = format!("{cause}. This command continues with their files");
-            (self.state().warnings).add(ended_processes(&processes, &notice));
+            self.warnings.add(ended_processes(&processes, &notice));
         }
         Ok(Ok(checkout))
     }

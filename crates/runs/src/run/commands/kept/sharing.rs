@@ -12,6 +12,7 @@ use super::{EndCause, Ending, Hold};
 use crate::run::commands::live::LiveCommands;
 use crate::run::commands::packs::with_packs;
 use crate::run::commands::protocol::{CommandEnd, CommandFailure};
+use crate::run::commands::warnings::{omitted_files, overwritten_files};
 use crate::workspace::Workspace;
 
 /// A run's changes, which wait for its commit.
@@ -61,7 +62,7 @@ impl LiveCommands {
             return Ok(hold);
         }
         let (mut hold, changes, conflicts) = hold.check(changes, workspace).await?;
-        self.state().warnings.add_overwritten_files(&conflicts);
+        self.warnings.extend(overwritten_files(&conflicts));
         hold.update(changes, None, workspace).await?;
         hold.pause = None;
         Ok(hold)
@@ -95,7 +96,7 @@ impl LiveCommands {
             let pause = hold.pause().await?;
             let (_pause, changes) = hold.scan(pause, true, workspace).await?;
             let processes = super::listed(kept.sandbox.processes().await);
-            self.state().warnings.add_omitted_files(&changes);
+            self.warnings.extend(omitted_files(&changes));
             Ok::<_, CommandFailure>(CommandEnd::with_files(
                 changes.tree,
                 hold.token(),

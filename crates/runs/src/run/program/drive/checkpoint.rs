@@ -215,6 +215,7 @@ impl Program<'_> {
             withdrawn_signals,
             hold_until_ms: self.hold_until_ms,
             discarded_signals: self.delivery.discarded(),
+            warnings: self.guard.record.stored_warnings(),
             ..calls
         }
     }

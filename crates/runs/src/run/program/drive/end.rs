@@ -25,9 +25,11 @@ impl Program<'_> {
     ) -> Result<ExecutionEnd, Error> {
         let FinishGuard { inner, record, .. } = self.guard;
         reply.warnings.extend(self.delivery.discarded().warnings());
-        reply
-            .warnings
-            .extend(self.pending_calls.table().repeats.warnings());
+        self.pending_calls
+            .table()
+            .repeats
+            .warn(&record.context.warnings);
+        record.attach_warnings(&mut reply);
         reply
             .warnings
             .extend(self.pending_calls.table().cancellation_guard.warning());

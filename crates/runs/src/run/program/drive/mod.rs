@@ -204,6 +204,8 @@ impl Program<'_> {
             self.last_output_step = committed.last_with_output();
             let line_level = step.line_level.and_then(|level| level.try_into().ok());
             self.guard.record.continue_line(line_level);
+            let warnings = &self.guard.record.context.warnings;
+            warnings.extend(step.warnings.iter().cloned());
             self.delivery.restore(step.discarded_signals.clone());
             let task = self.inbox.record().await?;
             self.settings.woken_ms = task.run_at_ms.min(task.changed_ms);
@@ -235,8 +237,14 @@ impl Program<'_> {
             };
             let connections = &self.guard.record.context.connections;
             let is_intact = connections.resume_program(&holder).await;
-            match recover_connections::settle(&self.pending_calls, &self.inbox, policy, is_intact)
-                .await?
+            match recover_connections::settle(
+                &self.pending_calls,
+                &self.inbox,
+                policy,
+                is_intact,
+                warnings,
+            )
+            .await?
             {
                 ConnectionVerdict::Resume => {}
                 ConnectionVerdict::Wait => return Ok(ControlFlow::Break(suspended_end())),

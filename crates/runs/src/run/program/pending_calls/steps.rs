@@ -91,7 +91,6 @@ impl PendingCallTable {
             cancellation_guard: self.cancellation_guard.clone(),
             abandoned: self.abandoned.clone(),
             repeats: self.repeats.to_stored(),
-            connection_warnings: self.connections.warnings(),
             ..Step::default()
         }
     }
@@ -156,9 +155,6 @@ impl PendingCallTable {
             self.repeats = step.repeats.clone();
             self.repeats.note_idle();
             self.has_step = true;
-            for warning in &step.connection_warnings {
-                self.connections.warn(warning.clone());
-            }
         }
         let mut needs_step = !is_own;
         for mut call in step.open.iter().cloned() {

@@ -18,7 +18,7 @@ Reply = dict[str, Any]
 REPEATED = "earlier attempts had no effect"
 # The objects of the two lists alternate in memory, so a collection that frees one list touches every page of the other.
 INTERLEAVED = "var live = [], dead = []; for (let i = 0; i < 40000; i++) { live.push(Array(40).fill(i)); dead.push(Array(40).fill(i)); } 0"
-TOUCHED_PAGES_MAX = 3000
+TOUCHED_PAGES_MAX = 1024
 # Makes that collection due. Memory that is never written occupies no pages.
 OVERSIZED_COLLECTION = "dead = null; var ballast = new ArrayBuffer(100 << 20);"
 
@@ -108,7 +108,8 @@ def test_a_warning_reaches_the_caller_once(scene: Scene, kind: str, way: str) ->
     assert (reply["status"], count(reply, KINDS[kind].phrase)) == ("completed", 1), reply
 
 
-@pytest.mark.parametrize("kind", KINDS)
+# The node looks for missing access only in a run that can be committed, or has timed out.
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if kind != "command's access"])
 def test_a_warning_reaches_the_caller_of_a_run_that_is_due_for_a_repeat(scene: Scene, kind: str) -> None:
     code, phrase, is_repeatable = KINDS[kind]
     reply = scene.run_with_oversized_collection(f"{code}; 1")

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 pub(crate) use self::channel::Receipt;
 pub(crate) use self::channel::{CallListener, ClientChannel};
 pub use self::declaration::{ClientTool, ClientTools, DeclarationError};
+use crate::run::{RunPart, StoredReply};
 
 /// Starts a result that reports invalid arguments.
 const REJECTION_PREFIX: &str = r#"{"invalidArguments":true,"isError":true,"content":"#;
@@ -104,4 +105,10 @@ pub(crate) trait ClientCallValidator: Send + Sync {
 pub(crate) struct RunClient {
     pub channel: Arc<ClientChannel>,
     pub validator: Arc<dyn ClientCallValidator>,
+}
+
+impl RunPart for RunClient {
+    fn end(&self, _: &mut StoredReply) {
+        self.channel.release_tools();
+    }
 }

@@ -7,6 +7,7 @@ use base::erased::{self, boxed};
 use common::caller::{Owner, RequestId};
 use common::fair_semaphore::FairPermit;
 use common::warnings::Warnings;
+use egress::StoredJournal;
 use sessions::{SessionLock, StatefulRun, Target};
 use stored_data::quotas::MeteredRun;
 use supervisor::{RunAction, RunRequest};
@@ -16,6 +17,7 @@ use tracing::{Instrument as _, field};
 use super::admission::{Admitted, ExpectedRun};
 use super::context::RunContext;
 use super::drive::{ExecutionFuture, FinishGuard, drive_inline, run_stateless};
+use super::features::{RunScope, host_lists};
 use super::key::Digest;
 use super::marker::MarkerWriter;
 use super::python::json_for_code;
@@ -133,16 +135,27 @@ impl Runs {
             request.files.clone(),
             projects,
         );
-        let scope = super::RunScope {
+        let template_allowlists = template.as_ref().map(|start| &start.allowlists);
+        let policy = inner.policy(
+            grant.as_deref(),
+            host_lists(&request, lock.as_ref(), template_allowlists),
+        )?;
+        let journal = request.replay_journal.as_ref();
+        let journal =
+            journal.map(|journal| StoredJournal::decode(journal, inner.egress.replay_bytes_max()));
+        let mut context = RunContext::new(RunScope {
             request: &request,
             lock: lock.as_ref(),
-            template_allowlists: template.as_ref().map(|start| &start.allowlists),
+            template_allowlists,
             workspace: &workspace,
             grant: grant.as_deref(),
             warnings: Warnings::default(),
-        };
-        let mut context = RunContext::new(inner, &scope, limits, routing.elapsed)?;
-        context.commands.commit_files_of(routing.commits_files_of);
+            policy,
+            node: inner,
+            routing,
+            limits,
+            journal: journal.transpose()?,
+        })?;
         let key = match &request.idempotency_key {
             Some(key) => Some(key::of(
                 key,

@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::output::Cursor;
 use super::{Error, Event, ExecutionId, ExecutionRequest, Runs, events};
 use crate::capability::SERVER_PREFIX;
-use crate::client_tools::{CallListener, CallResult, ClientCall, DeclarationError, Receipt};
+use crate::client_tools::{
+    CallListener, CallResult, ClientCall, DeclarationError, Receipt, RunClient,
+};
 
 /// An event for the client that started a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -65,7 +67,7 @@ impl Runs {
         id: &ExecutionId,
     ) -> Result<BoxStream<'static, ClientEvent>, Error> {
         let record = self.inner.registry.get(id)?;
-        let client = record.context.client.as_ref();
+        let client = record.context.parts.find::<RunClient>();
         let listener = client.and_then(|client| client.channel.listen(caller));
         let output = events::follow(record, Cursor::default()).boxed();
         let Some(listener) = listener else {
@@ -95,7 +97,7 @@ impl Runs {
         result: CallResult,
     ) -> Result<Receipt, Error> {
         let record = self.inner.registry.get(id)?;
-        Ok(match &record.context.client {
+        Ok(match record.context.parts.find::<RunClient>() {
             Some(client) => client.channel.answer(caller, call_id, result),
             None => Receipt::Closed,
         })

@@ -2,23 +2,22 @@
 //! never takes a place in the queue.
 
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use common::warnings::Warnings;
+use egress::policy::Policy;
 use egress::secrets::Secrets;
 use egress::{CallContext, CallLog, Egress, Failure, FailureCode, MayCall, StoredJournal};
+use sessions::Scope;
 use sessions::phases::{Phase, PhaseTimer};
-use sessions::{Scope, SessionLock};
 use stored_data::quotas::MeteredRun;
 use supervisor::memory_budget::{ClaimKind, MemoryClaim};
 
-use super::commands::RunCommands;
-use super::connections::RunConnections;
 use super::limits::Limits;
 use super::marker::MarkerWriter;
+use super::part::Parts;
 use super::runs::Inner;
 use super::{CleanupSyntax, Error, RunScope};
-use crate::client_tools::RunClient;
+use crate::client_grants::Grant;
 use crate::workspace::Workspace;
 
 /// The limits, network access and files of one execution.
@@ -28,11 +27,10 @@ pub(super) struct RunContext {
     pub origin: Option<Scope>,
     /// Where the code's host calls go.
     pub calls: CallMode,
-    /// Set if the request declares tools.
-    pub client: Option<RunClient>,
-    /// The shell commands that the code runs.
-    pub commands: RunCommands,
-    pub connections: RunConnections,
+    /// The state of the run's features.
+    pub parts: Parts,
+    /// Whether the node has started the run itself, to commit the files of background processes.
+    pub is_housekeeping: bool,
     /// Computes HMACs for the code. That has no effect, so a replay may ask too.
     pub secrets: Arc<Secrets>,
     /// The run's share of the node's memory.
@@ -67,29 +65,21 @@ pub(super) enum CallMode {
 
 impl RunContext {
     /// Builds the context of a run.
-    pub fn new(
-        node: &Inner,
-        scope: &RunScope<'_>,
-        limits: Limits,
-        routing_time: Duration,
-    ) -> Result<Self, Error> {
+    pub fn new(scope: RunScope<'_>) -> Result<Self, Error> {
+        let (mut features, parts) = scope.node.feature_providers.features_of(&scope)?;
+        let origin = scope.origin();
         let RunScope {
             request,
             lock,
             workspace,
-            grant,
+            warnings,
+            policy,
+            node,
+            routing,
+            limits,
+            journal,
             ..
-        } = *scope;
-        let policy = match grant {
-            Some(grant) => scope
-                .host_lists()
-                .try_fold(Arc::clone(&grant.policy), |policy, hosts| {
-                    policy.narrowed(hosts)
-                }),
-            None => node.egress.policy(scope.host_lists()),
-        }?;
-        let mut features = node.feature_providers.features_of(scope)?;
-        let connections = RunConnections::new(node, scope, &policy, &mut features);
+        } = scope;
         let separates_console_output = request.separates_console_output();
         if separates_console_output {
             features.announce("separate_output", true.into());
@@ -99,11 +89,8 @@ impl RunContext {
         }
         let features_json = features.to_json();
         let call_log = Arc::default();
-        let calls = match &request.replay_journal {
-            Some(journal) => CallMode::Repeated(StoredJournal::decode(
-                journal,
-                node.egress.replay_bytes_max(),
-            )?),
+        let calls = match journal {
+            Some(journal) => CallMode::Repeated(journal),
             None => CallMode::Open(
                 node.egress.clone(),
                 CallContext {
@@ -124,25 +111,18 @@ impl RunContext {
         } else {
             Phase::Queue
         };
-        let program_session = request
-            .program
-            .as_ref()
-            .and_then(|program| program.session_id);
         Ok(Self {
-            origin: program_session
-                .map(Scope::Session)
-                .or_else(|| lock.map(SessionLock::scope)),
+            origin,
             marker: None,
-            phases: Arc::new(PhaseTimer::start(first_phase, routing_time)),
+            phases: Arc::new(PhaseTimer::start(first_phase, routing.elapsed)),
             limits,
-            commands: RunCommands::new(node, scope, &calls, limits.output_bytes_max),
-            connections,
+            parts,
+            is_housekeeping: routing.commits_files_of.is_some(),
             secrets: Arc::clone(node.egress.secrets()),
             memory: node.memory.claim(&request.owner, ClaimKind::Run),
             calls,
-            warnings: scope.warnings.clone(),
+            warnings,
             call_log,
-            client: features.client,
             features_json,
             separates_console_output,
             cleanup: if limits.script_timeout_ms_max.is_some() || limits.is_python {
@@ -172,6 +152,22 @@ impl RunContext {
         if let CallMode::Open(_, calls) = &mut self.calls {
             calls.may_call = Some(call_quota_check(Arc::clone(meter)));
         }
+    }
+}
+
+impl Inner {
+    /// The hosts that the node or a stdio client's grant allows, and that every one of `lists` allows too.
+    pub(super) fn policy<'a>(
+        &self,
+        grant: Option<&Grant>,
+        mut lists: impl Iterator<Item = &'a [String]>,
+    ) -> Result<Arc<Policy>, Error> {
+        Ok(match grant {
+            Some(grant) => lists.try_fold(Arc::clone(&grant.policy), |policy, hosts| {
+                policy.narrowed(hosts)
+            }),
+            None => self.egress.policy(lists),
+        }?)
     }
 }
 

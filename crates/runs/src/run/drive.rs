@@ -107,7 +107,13 @@ impl FinishGuard {
         let warnings = &self.record.context.warnings;
         let is_paused = matches!(&ended, Outcome::Done(done) if done.paused.is_some());
         if let Outcome::Done(done) = &ended {
-            self.record.context.commands.require_no_conflict()?;
+            // An older engine has run nothing, and a commit would put the script into the session's history.
+            if limits.script_timeout_ms_max.is_some() {
+                ScriptOutcome::of(done)?;
+            }
+            for part in self.record.context.parts.iter() {
+                part.check()?;
+            }
             // An older engine has run nothing, and a commit would put the code into the session's history.
             if limits.is_python && !done.supports_python {
                 return Err(sessions::PythonError::OldEngine.into());
@@ -127,25 +133,14 @@ impl FinishGuard {
             if self.record.context.cleanup.has_using && !done.supports_top_level_using {
                 warnings.add(EngineCapability::TopLevelUsing.missing().to_owned());
             }
-            // An older engine has run nothing, and a commit would put the script into the session's history.
-            if limits.script_timeout_ms_max.is_some() {
-                ScriptOutcome::of(done)?;
-                self.record.context.commands.require_options_support()?;
-                if let Some(delivered) = &mut delivery.attachments {
-                    let discarded = std::mem::take(&mut Arc::make_mut(delivered).discarded);
-                    warnings.extend(super::discarded_warning(&discarded));
-                }
+            if limits.script_timeout_ms_max.is_some()
+                && let Some(delivered) = &mut delivery.attachments
+            {
+                let discarded = std::mem::take(&mut Arc::make_mut(delivered).discarded);
+                warnings.extend(super::discarded_warning(&discarded));
             }
         }
-        self.record.context.commands.warn_of_missing_access();
         self.record.context.call_log.repeats.end(warnings);
-        if !is_paused {
-            self.record
-                .context
-                .connections
-                .table
-                .warn_of_unanswered_writes();
-        }
         let read_clock_or_random = match (&ended, &self.record.context.calls) {
             (Outcome::Done(done), CallMode::Repeated(_)) => done.read_clock_or_random,
             _ => None,
@@ -165,14 +160,15 @@ impl FinishGuard {
             outcome::report_undelivered(&mut reply, &delivery.undelivered);
         }
         reply.random_state_packages = random_state_packages;
+        for part in self.record.context.parts.iter() {
+            part.complete_reply(&mut reply, is_paused);
+        }
         if is_paused {
             // The worker does not raise its warnings again in the next slice.
             warnings.extend(reply.warnings.iter().cloned());
         } else {
             self.record.attach_warnings(&mut reply);
         }
-        self.record.context.commands.attach_streams(&mut reply);
-        self.record.context.commands.attach_processes(&mut reply);
         if !is_paused && let Some(svg) = svg::source(&reply) {
             // Boxed because this future is large and rarely needed.
             Box::pin(self.add_png(&mut reply, svg, cpu, limits)).await;

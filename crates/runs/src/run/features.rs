@@ -1,27 +1,40 @@
-//! Optional features of runs, such as tool calls and commands. Each is a [`FeatureProvider`] that [`Runs`] is built
-//! with, and that decides for every run what that run gets.
+//! The features of runs, such as connections, commands and tool calls.
+//!
+//! A [`FeatureProvider`] belongs to the node, and decides for every run what that run gets. If the feature has state in
+//! a run, the provider returns a [`RunPart`].
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use common::warnings::Warnings;
-use egress::{HostCall, Operations};
+use egress::policy::Policy;
+use egress::{HostCall, Operations, StoredJournal};
 use serde_json::{Map, Value};
-use sessions::{SessionId, SessionLock};
+use sessions::allowlists::Allowlists;
+use sessions::{Scope, SessionId, SessionLock};
 use worker_protocol::Operation;
 
-use super::{Allowlists, Error, ExecutionRequest, Runs};
+use super::error::Error;
+use super::limits::Limits;
+use super::part::{Parts, RunPart};
+use super::routing_state::RoutingState;
+use super::runs::{Inner, Runs};
+use super::types::ExecutionRequest;
 use crate::client_grants::Grant;
-use crate::client_tools::RunClient;
 use crate::workspace::Workspace;
 
-/// Adds an optional feature to the runs that may use it.
+/// Adds a feature to the runs that may use it.
 pub trait FeatureProvider: Send + Sync {
-    /// Called once for each execution, before admission. It must be cheap and must not block.
+    /// Called once for each execution, before admission. It must be cheap and must not block. Returns the feature's part
+    /// of the run, if it needs one.
     ///
     /// # Errors
     /// The request is invalid for this feature. The execution does not start.
-    fn provide(&self, run: &RunScope<'_>, features: &mut RunFeatures) -> Result<(), Error>;
+    fn provide(
+        &self,
+        run: &RunScope<'_>,
+        features: &mut RunFeatures,
+    ) -> Result<Option<Arc<dyn RunPart>>, Error>;
 
     /// Whether the feature lets code cause external effects, so that a lost run must not be repeated.
     fn may_call_out(&self) -> bool {
@@ -53,6 +66,13 @@ pub struct RunScope<'a> {
     pub grant: Option<&'a Grant>,
     /// The run's warnings. They reach the caller however the run ends, also after the steps of a task.
     pub warnings: Warnings,
+    /// The hosts that the code may reach.
+    pub policy: Arc<Policy>,
+    pub(super) node: &'a Inner,
+    pub(super) routing: RoutingState,
+    pub(super) limits: Limits,
+    /// Set for a replay, whose calls are answered from it.
+    pub(super) journal: Option<StoredJournal>,
 }
 
 impl RunScope<'_> {
@@ -66,30 +86,43 @@ impl RunScope<'_> {
             .and(self.template_allowlists.cloned().unwrap_or_default())
     }
 
-    /// The `allow_net` lists of the session, heap or template, and of the request. A host must be allowed by every list.
+    /// See [`host_lists`].
     pub fn host_lists(&self) -> impl Iterator<Item = &[String]> {
-        (self.lock.map_or(&[][..], SessionLock::allow_net).iter())
-            .chain(
-                self.request
-                    .program
-                    .iter()
-                    .flat_map(|program| &program.allow_net),
-            )
-            .chain(
-                self.template_allowlists
-                    .into_iter()
-                    .flat_map(|lists| &lists.net),
-            )
-            .chain(&self.request.options.allow_net)
-            .map(Vec::as_slice)
+        host_lists(self.request, self.lock, self.template_allowlists)
     }
+
+    /// The session or heap whose state the run uses. For a durable program, its session takes precedence.
+    pub fn origin(&self) -> Option<Scope> {
+        let program = self.request.program.as_ref();
+        let session = program.and_then(|program| program.session_id);
+        session
+            .map(Scope::Session)
+            .or_else(|| self.lock.map(SessionLock::scope))
+    }
+}
+
+/// The `allow_net` lists of the session, heap or template, and of the request. A host must be allowed by every list.
+pub(super) fn host_lists<'a>(
+    request: &'a ExecutionRequest,
+    lock: Option<&'a SessionLock>,
+    template: Option<&'a Allowlists>,
+) -> impl Iterator<Item = &'a [String]> {
+    (lock.map_or(&[][..], SessionLock::allow_net).iter())
+        .chain(
+            request
+                .program
+                .iter()
+                .flat_map(|program| &program.allow_net),
+        )
+        .chain(template.into_iter().flat_map(|lists| &lists.net))
+        .chain(&request.options.allow_net)
+        .map(Vec::as_slice)
 }
 
 /// The optional features of one run.
 #[derive(Default)]
 pub struct RunFeatures {
     pub(super) operations: Operations,
-    pub(crate) client: Option<RunClient>,
     announced: Map<String, Value>,
 }
 
@@ -117,13 +150,14 @@ impl RunFeatures {
 pub(super) struct FeatureProviders(pub Vec<Arc<dyn FeatureProvider>>);
 
 impl FeatureProviders {
-    /// Collects the features of a run from every provider.
-    pub fn features_of(&self, run: &RunScope<'_>) -> Result<RunFeatures, Error> {
+    /// Collects the features and the parts of a run, in the order of the providers.
+    pub fn features_of(&self, run: &RunScope<'_>) -> Result<(RunFeatures, Parts), Error> {
         let mut features = RunFeatures::default();
+        let mut parts = Vec::new();
         for provider in &self.0 {
-            provider.provide(run, &mut features)?;
+            parts.extend(provider.provide(run, &mut features)?);
         }
-        Ok(features)
+        Ok((features, parts.into()))
     }
 }
 
@@ -151,10 +185,9 @@ impl Runs {
         providers.iter().any(|provider| provider.may_call_out())
     }
 
-    /// Whether an optional feature or an open connection ties the session to this node.
+    /// Whether a feature ties the session to this node.
     pub(super) fn features_pin(&self, session: &SessionId) -> bool {
         let providers = &self.inner.feature_providers.0;
         providers.iter().any(|provider| provider.pins(session))
-            || self.inner.connections.holds(session)
     }
 }

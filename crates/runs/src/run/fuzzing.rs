@@ -10,6 +10,7 @@ use worker_protocol::{BlockingCall, ConsoleLine};
 use super::commands::RunCommands;
 use super::limits::Limits;
 use super::output::{Cursor, Output, OutputQuery};
+use super::part::RunPart as _;
 pub use super::program::fuzzing::signal_request;
 use super::program::fuzzing::timeline;
 use super::{StoredReply, outcome};
@@ -62,7 +63,7 @@ impl CommandReplayer {
 
     /// Serves a blocking call.
     pub async fn answer(&self, call: BlockingCall, workspace: &Arc<Workspace>) -> BlockingResult {
-        self.0.answer(call, workspace, None).await
+        self.0.serve(call, workspace, None).await
     }
 
     /// Adds the wake-up calls of commands to a call handler.
@@ -71,6 +72,6 @@ impl CommandReplayer {
         to_code: WorkerSender,
         other_calls: Box<dyn CallHandler>,
     ) -> Box<dyn CallHandler> {
-        self.0.with_wake_calls(to_code, other_calls)
+        self.0.wrap_calls(&to_code, other_calls)
     }
 }

@@ -22,6 +22,7 @@ use worker_protocol::{BlockingCall, ConsoleLevel, ConsoleLine, Topic};
 use super::context::{CallMode, RunContext};
 use super::key::Key;
 use super::output::{Cursor, Output};
+use super::part::CallScope;
 use super::slot_holder::SlotHolder;
 use super::transcript::Transcript;
 use super::{
@@ -58,7 +59,7 @@ pub(super) struct ExecutionRecord {
     pub is_committed: AtomicBool,
     /// Whether node shutdown cancelled the execution.
     cut_off: AtomicBool,
-    /// Whether the code has made a host call, used a connection or started a command.
+    /// Whether the code has made a host call, or used a part.
     has_used_host: AtomicBool,
     state: Mutex<State>,
     printed: Notify,
@@ -137,7 +138,7 @@ impl RunHost for ExecutionRecord {
     }
 
     fn is_idle(&self) -> bool {
-        self.slot_holder.is_released() && !self.context.commands.is_running()
+        self.slot_holder.is_released() && !self.context.parts.is_working()
     }
 
     fn print(&self, line: ConsoleLine) {
@@ -176,35 +177,23 @@ impl RunHost for ExecutionRecord {
             }
             CallMode::Repeated(journal) => Box::new(journal.replayer(to_code.clone())),
         };
-        self.context.commands.with_wake_calls(to_code, calls)
+        self.context.parts.wrap_calls(&to_code, calls)
     }
 
     fn answer(&self, question: BlockingCall) -> BoxFuture<'_, BlockingResult> {
-        let call_context = match &self.context.calls {
-            CallMode::Open(_, call_context) => Some(call_context),
-            CallMode::Repeated(_) => None,
-        };
-        if matches!(question.topic(), Topic::Tcp | Topic::Command) {
-            self.has_used_host.store(true, Ordering::Relaxed);
-        }
         Box::pin(async move {
-            match self.context.workspace.upgrade() {
-                _ if question.topic() == Topic::Secret => {
-                    self.context.secrets.answer(question).await
-                }
-                _ if question.topic() == Topic::Tcp => {
-                    self.context.connections.answer(&question.request).await
-                }
-                Some(workspace) if question.topic() == Topic::Command => {
-                    self.slot_holder.calls_out();
-                    self.context
-                        .commands
-                        .answer(question, &workspace, call_context)
-                        .await
-                }
-                Some(workspace) => workspace.answer(question, call_context).await,
-                None => BlockingResult::unavailable(),
-            }
+            let Some(workspace) = self.context.workspace.upgrade() else {
+                return BlockingResult::unavailable();
+            };
+            let scope = CallScope {
+                workspace: &workspace,
+                calls: match &self.context.calls {
+                    CallMode::Open(_, call_context) => Some(call_context),
+                    CallMode::Repeated(_) => None,
+                },
+                has_used_part: &self.has_used_host,
+            };
+            self.answer_in(question, scope).await
         })
     }
 
@@ -231,9 +220,26 @@ impl RunHost for ExecutionRecord {
 }
 
 impl ExecutionRecord {
+    /// Answers a blocking call of the run, or of one of its slices.
+    pub fn answer_in<'a>(
+        &'a self,
+        call: BlockingCall,
+        scope: CallScope<'a>,
+    ) -> BoxFuture<'a, BlockingResult> {
+        if let Some(part) = self.context.parts.of_topic(call.topic()) {
+            scope.has_used_part.store(true, Ordering::Relaxed);
+            self.slot_holder.calls_out();
+            return part.answer(call, scope);
+        }
+        match call.topic() {
+            Topic::Secret => self.context.secrets.answer(call),
+            _ => scope.workspace.answer(call, scope.calls).boxed(),
+        }
+    }
+
     fn try_release_slot(&self) {
         // A command uses the slot while the code waits for it.
-        if !self.context.commands.is_running() {
+        if !self.context.parts.is_working() {
             self.slot_holder.try_release();
         }
     }
@@ -335,8 +341,8 @@ impl ExecutionRecord {
 
     /// Reports the run's total CPU time so far to the owner's quotas.
     pub fn record_cpu(&self, cpu: Duration) {
-        self.meter
-            .report_cpu_time(cpu + self.context.commands.cpu_time());
+        let of_parts: Duration = self.context.parts.iter().map(|part| part.cpu_time()).sum();
+        self.meter.report_cpu_time(cpu + of_parts);
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -382,9 +388,10 @@ impl ExecutionRecord {
     /// Finishes the execution and returns the bytes of memory that its record retains. Returns `None` and changes
     /// nothing if it had already finished.
     pub fn finish(&self, mut end: ExecutionEnd) -> Option<u64> {
-        self.context.commands.attach_streams(&mut end.reply);
-        self.context.commands.explain_timeout(&mut end.reply);
-        self.context.commands.explain_lost_processes(&mut end.reply);
+        self.context.call_log.repeats.end(&self.context.warnings);
+        for part in self.context.parts.iter() {
+            part.end(&mut end.reply);
+        }
         let retained_bytes = {
             let mut state = self.state();
             if state.execution.reply.status.is_final() {
@@ -433,10 +440,6 @@ impl ExecutionRecord {
             (execution.reply, execution.is_replayed) = (end.reply, end.is_replayed);
             execution.reply.retained_bytes() + output_bytes
         };
-        self.context.commands.end();
-        if let Some(client) = &self.context.client {
-            client.channel.release_tools();
-        }
         self.slot_holder.leave();
         self.meter.end();
         self.finished.notify_waiters();

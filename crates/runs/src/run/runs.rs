@@ -21,7 +21,8 @@ use tokio::time::Instant;
 use tracing::Span;
 
 use super::admission::{Admission, ReleasedRunLimits};
-use super::connections::ConnectionKeeper;
+use super::commands::CommandProvider;
+use super::connections::ConnectionProvider;
 use super::features::FeatureProviders;
 use super::handover::Redirects;
 use super::limits::Limits;
@@ -52,7 +53,6 @@ pub(super) struct Inner {
     pub(super) memory: MemoryBudget,
     /// Egress for the code's external calls.
     pub(super) egress: Egress,
-    pub(super) connections: Arc<ConnectionKeeper>,
     pub(super) workspaces: Workspaces,
     pub(super) feature_providers: FeatureProviders,
     /// `None` unless the node runs shell commands.
@@ -456,12 +456,13 @@ impl Inner {
             egress,
             ..
         } = parts;
-        let mut providers: Vec<Arc<dyn FeatureProvider>> = Vec::new();
+        // Connections come first, so that nothing is awaited between a commit and the confirmation of their deposit.
+        let mut providers: Vec<Arc<dyn FeatureProvider>> = vec![
+            Arc::new(ConnectionProvider::new(egress.clone(), cluster.clone())),
+            Arc::new(CommandProvider::new(commands.clone())),
+        ];
         if let Some(tools) = parts.tools {
             providers.push(Arc::new(tools));
-        }
-        if let Some(commands) = &commands {
-            providers.push(commands.clone());
         }
         let memory_bytes = config.limits.memory_mb.default << 20;
         let released_limits = ReleasedRunLimits {
@@ -472,7 +473,6 @@ impl Inner {
         Self {
             admission: Admission::new(config.runs_max, config.queue_max, released_limits),
             quotas: parts.quotas,
-            connections: ConnectionKeeper::new(cluster.clone(), egress.limits().tcp_idle),
             egress,
             workspaces: parts.workspaces,
             feature_providers: FeatureProviders(providers),
@@ -546,20 +546,6 @@ impl Inner {
             let warning = "a call was not sent, because the run ended before the cluster had recorded its idempotency key";
             end.reply.warnings.push(warning.to_owned());
         }
-        record
-            .context
-            .call_log
-            .repeats
-            .end(&record.context.warnings);
-        let connections = &record.context.connections.table;
-        if !matches!(
-            end.reply.status,
-            Status::Completed | Status::Failed | Status::Running
-        ) {
-            connections.warn_of_lasting_writes();
-        }
-        connections.warn_of_unanswered_writes();
-        connections.close();
         let status = end.reply.status;
         let Some(retained_bytes) = record.finish(end) else {
             return;

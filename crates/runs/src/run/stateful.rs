@@ -3,10 +3,10 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cluster::node::ProposeError;
 use sessions::phases::Phase;
 use sessions::{AttemptOutcome, EarlierRun, RunOutcome, SessionLock, StatefulRun};
 
+use super::commit::Commit;
 use super::drive::FinishGuard;
 use super::limits::Limits;
 use super::program::{self, ProgramStart};
@@ -42,7 +42,7 @@ pub(super) async fn run_stateful(
     };
     let mut move_notice = None;
     if let Some(session) = lock.moving_session()
-        && !record.context.commands.is_for_remains()
+        && !record.context.is_housekeeping
     {
         let prepare = engine_move::prepare(&guard, lock.sessions(), session);
         match record.cancel.run_until_cancelled(prepare).await {
@@ -183,13 +183,13 @@ async fn commit_run(
     };
     reply.warnings.extend(overtaking_warning);
     record.attach_console_streams(&mut reply);
-    if record.context.commands.is_needless() {
+    if !record.context.parts.iter().all(|part| part.needs_commit()) {
         attempt.discard();
         return Ok(reply.into());
     }
 
     record.context.phases.enter(Phase::Commit);
-    let (packs, _references) = workspace.store_packs(&record.owner).await?;
+    let commit = Commit::begin(guard, workspace).await?;
     let progress = record.view().reply;
     let stored = StoredReply {
         output: progress.output,
@@ -204,21 +204,7 @@ async fn commit_run(
         },
         ..reply.clone()
     };
-    let mut on_unknown = || {
-        let error = sessions::Error::Propose(ProposeError::Unknown);
-        inner.finish(
-            record,
-            Error::not_committed(record.id, error, record.called_out()),
-        );
-    };
-    let context = &record.context;
-    let deposit = context.connections.keep_for_session(context.origin).await;
-    let committed = Box::pin(attempt.commit(stored.to_commit(packs), &mut on_unknown)).await?;
-    record.is_committed.store(true, Ordering::Relaxed);
-    if matches!(committed, AttemptOutcome::Committed(_)) {
-        deposit.confirm();
-        record.context.commands.committed().await;
-    }
+    let committed = commit.end(attempt, &stored, None).await?;
     record.slot_holder.yield_if_deprioritized().await;
     match committed {
         AttemptOutcome::Committed(position) => Ok(ExecutionEnd {

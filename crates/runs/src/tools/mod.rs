@@ -26,7 +26,7 @@ pub use self::access::{parse_allowlists, usable_servers};
 use self::call::ToolCalls;
 use self::indexes::Indexes;
 use crate::client_tools::{ClientChannel, RunClient};
-use crate::run::{Error, FeatureProvider, RunFeatures, RunScope};
+use crate::run::{Error, FeatureProvider, RunFeatures, RunPart, RunScope};
 
 /// Default number of matches that a search returns.
 pub const SEARCH_LIMIT_DEFAULT: usize = 8;
@@ -136,13 +136,17 @@ fn key_of_session(id: &SessionId) -> String {
 }
 
 impl FeatureProvider for Tools {
-    fn provide(&self, run: &RunScope<'_>, features: &mut RunFeatures) -> Result<(), Error> {
+    fn provide(
+        &self,
+        run: &RunScope<'_>,
+        features: &mut RunFeatures,
+    ) -> Result<Option<Arc<dyn RunPart>>, Error> {
         let request = run.request;
         if self.servers.config().servers.is_empty() && request.client_tools.is_none() {
             if !self.servers.config().warnings.is_empty() {
                 features.announce("tools_skipped", true.into());
             }
-            return Ok(());
+            return Ok(None);
         }
         let caller = ToolCaller {
             owner: run.request.owner.clone(),
@@ -179,15 +183,13 @@ impl FeatureProvider for Tools {
         }
         let channel = access.client.clone();
         let calls = Arc::new(ToolCalls::new(access));
-        if let Some(channel) = channel {
-            features.client = Some(RunClient {
-                channel,
-                validator: Arc::<ToolCalls>::clone(&calls),
-            });
-        }
+        let client = channel.map(|channel| {
+            let validator = Arc::<ToolCalls>::clone(&calls);
+            Arc::new(RunClient { channel, validator }) as Arc<dyn RunPart>
+        });
         features.announce("tools", settings);
         features.add_operation(Operation::Tool, calls);
-        Ok(())
+        Ok(client)
     }
 
     fn may_call_out(&self) -> bool {

@@ -14,10 +14,12 @@ use storage::BlobId;
 use tokio::sync::Notify;
 use worker_protocol::Operation;
 
+use super::options::ScriptOptions;
 use super::packs::pack_id;
 use super::protocol::{CommandFailure, CommandLine, Events, Opened, Request};
-use super::{Reply, ScriptOptions, options_reply, reply_with};
+use super::replies::{empty_reply, options_reply, reply_with};
 use crate::workspace::Workspace;
+use supervisor::BlockingResult as Reply;
 
 /// Where in a command's life some events were reported. This is a stored format.
 #[derive(Clone, Serialize, Deserialize)]
@@ -153,7 +155,7 @@ impl ReplayedCommands {
             Request::Publish { .. } | Request::RejectKeptFiles { .. } => {}
             Request::Close { id } => drop(self.state().open.remove(&id)),
         }
-        Ok(super::empty_reply())
+        Ok(empty_reply())
     }
 
     /// Waits until a command has events to report.

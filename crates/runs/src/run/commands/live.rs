@@ -18,17 +18,20 @@ use sessions::SessionId;
 use super::access_monitor::AccessMonitor;
 use super::journal::JournalPosition;
 use super::kept::{Ending, Hold, Kept, KeptProcess, Publication};
+use super::node::Commands;
 use super::options::{ScriptOptions, ScriptRun};
 use super::packs::with_packs;
 use super::process::Process;
 use super::protocol::{
     CommandEnd, CommandFailure, CommandLine, Events, Interest, Opened, Purpose, Request,
 };
+use super::replies::{empty_reply, options_reply, reply_with};
+use super::script::CommandsError;
 use super::warnings::{omitted_files, server_advice, temporary_files};
-use super::{Commands, CommandsError, Reply, empty_reply, options_reply, reply_with};
 use crate::run::StoredReply;
 use crate::run::admission::{Admission, Admitted, RunSlot};
 use crate::workspace::Workspace;
+use supervisor::BlockingResult as Reply;
 
 /// Maximum number of background commands that one run has at once. Each needs a checkout of its own.
 const BACKGROUND_MAX: usize = 4;
@@ -84,11 +87,17 @@ pub(super) struct LiveState {
 }
 
 impl LiveState {
-    pub fn new(script: Option<ScriptRun>) -> Self {
+    pub fn new(script: Option<ScriptRun>, commits_files_of: Option<SessionId>) -> Self {
         Self {
             script,
+            commits_files_of,
             ..Self::default()
         }
+    }
+
+    /// Whether the session's kept sandbox has work to do after the run's commit.
+    pub fn awaits_commit(&self) -> bool {
+        self.hold.is_some() || self.publication.is_some() || self.collected.is_some()
     }
 
     /// The options of a script that has asked for `keep_processes`.

@@ -19,9 +19,7 @@ use super::CommandsError;
 use super::kept::{EndCause, KeptSandboxes};
 use super::protocol::CommandFailure;
 use crate::run::runs::Inner;
-use crate::run::{
-    Error, ExecutionRequest, FeatureProvider, RunFeatures, RunScope, Runs, RunsParts,
-};
+use crate::run::{ExecutionRequest, Runs, RunsParts};
 use crate::workspace::Workspaces;
 
 /// How often checkouts are compared with their sessions.
@@ -95,28 +93,6 @@ impl Runs {
     /// Returns `None` unless this node runs commands.
     pub fn commands(&self) -> Option<&Commands> {
         self.inner.commands.as_deref()
-    }
-}
-
-impl FeatureProvider for Commands {
-    fn provide(&self, _: &RunScope<'_>, features: &mut RunFeatures) -> Result<(), Error> {
-        features.announce("commands", true.into());
-        if self.config().background_sessions > 0 {
-            features.announce("keeps_processes", true.into());
-        }
-        Ok(())
-    }
-
-    fn may_call_out(&self) -> bool {
-        self.config().has_writable_mount() || !self.config().allow_net.is_empty()
-    }
-
-    fn capabilities(&self) -> Vec<String> {
-        vec!["commands".to_owned()]
-    }
-
-    fn pins(&self, session: &SessionId) -> bool {
-        self.kept.get(session).is_some()
     }
 }
 

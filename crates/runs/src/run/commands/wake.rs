@@ -12,7 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 use worker_protocol::to_worker::Frame;
 use worker_protocol::{Answer, BodyChunk, Operation};
 
-use super::RunCommands;
+use super::part::RunCommands;
 use super::protocol::Interest;
 
 /// A worker has one call per running command, and closes it before it opens the next.

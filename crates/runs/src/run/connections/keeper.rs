@@ -33,7 +33,7 @@ const WAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Who may use kept connections next.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(in crate::run) enum Holder {
+pub(super) enum Holder {
     Session(SessionId),
     /// A durable program that waits, by its task's id and the fence with which it parked.
     Task {
@@ -50,7 +50,7 @@ pub(super) enum Rival {
 }
 
 /// The kept connections of a node.
-pub(in crate::run) struct ConnectionKeeper {
+pub(super) struct ConnectionKeeper {
     /// `None` when running standalone, where nothing is kept.
     cluster: Option<Cluster>,
     idle: Duration,
@@ -74,7 +74,7 @@ struct Entry {
 /// Connections that are kept on condition of a commit. Dropping this unconfirmed closes them.
 #[derive(Default)]
 #[must_use]
-pub(in crate::run) struct Deposit(Option<(Arc<ConnectionKeeper>, Holder, u64)>);
+pub(super) struct Deposit(Option<(Arc<ConnectionKeeper>, Holder, u64)>);
 
 impl Deposit {
     pub fn confirm(mut self) {

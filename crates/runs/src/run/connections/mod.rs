@@ -6,133 +6,173 @@ mod keeper;
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use cluster::node::Cluster;
 use common::caller::Owner;
-use egress::policy::Policy;
-use sessions::Scope;
+use egress::Egress;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use sessions::{Scope, SessionId, SessionLock};
 use supervisor::BlockingResult;
 use tcp::ConnectionTable;
-use worker_protocol::Operation;
+use worker_protocol::{BlockingCall, Operation, Topic};
 
-use self::keeper::Rival;
-pub(super) use self::keeper::{ConnectionKeeper, Deposit, Holder};
-use super::runs::Inner;
-use super::{RunFeatures, RunScope};
+use self::keeper::{ConnectionKeeper, Holder, Rival};
+use super::error::Error;
+use super::features::{FeatureProvider, RunFeatures, RunScope};
+use super::part::{CallScope, CommitKind, Confirmation, RunPart};
+use super::reply::StoredReply;
+use super::types::Status;
+
+/// Provides TCP connections to runs.
+pub(super) struct ConnectionProvider {
+    egress: Egress,
+    keeper: Arc<ConnectionKeeper>,
+}
+
+impl ConnectionProvider {
+    pub fn new(egress: Egress, cluster: Option<Cluster>) -> Self {
+        let keeper = ConnectionKeeper::new(cluster, egress.limits().tcp_idle);
+        Self { egress, keeper }
+    }
+}
+
+impl FeatureProvider for ConnectionProvider {
+    fn provide(
+        &self,
+        run: &RunScope<'_>,
+        features: &mut RunFeatures,
+    ) -> Result<Option<Arc<dyn RunPart>>, Error> {
+        let settings = ConnectionTable::announcement(&self.egress, &run.policy);
+        // A heap may have left connections under other rules, and must then learn that they are lost.
+        let has_heap = run.lock.is_some() || run.template_allowlists.is_some();
+        if settings.is_none() && !has_heap {
+            return Ok(None);
+        }
+        let table = Arc::new(ConnectionTable::new(
+            self.egress.clone(),
+            Arc::clone(&run.policy),
+            run.warnings.clone(),
+        ));
+        if let Some(settings) = settings {
+            features.announce("tcp", settings);
+            features.add_operation(Operation::Tcp, Arc::clone(&table) as _);
+        }
+        let request = run.request;
+        let is_resumed = request
+            .program
+            .as_ref()
+            .is_some_and(|program| program.step.is_some());
+        let predecessor = match (&request.task, run.lock.map(SessionLock::scope)) {
+            _ if request.replay_journal.is_some() => None,
+            (Some(_), _) if is_resumed => None,
+            (_, Some(Scope::Session(id))) => Some(Holder::Session(id)),
+            _ => None,
+        };
+        Ok(Some(Arc::new(RunConnections {
+            table,
+            keeper: Arc::clone(&self.keeper),
+            owner: request.owner.clone(),
+            session: match run.origin() {
+                Some(Scope::Session(id)) => Some(id),
+                Some(Scope::Heap(_)) | None => None,
+            },
+            predecessor: Mutex::new(predecessor),
+        })))
+    }
+
+    /// The network rules already tell whether code can reach a host.
+    fn may_call_out(&self) -> bool {
+        false
+    }
+
+    fn pins(&self, session: &SessionId) -> bool {
+        self.keeper.holds(session)
+    }
+}
 
 /// The TCP connections of one execution.
 pub(super) struct RunConnections {
     pub table: Arc<ConnectionTable>,
     keeper: Arc<ConnectionKeeper>,
     owner: Owner,
+    /// Without a session, the connections close with the execution, unless its program parks.
+    session: Option<SessionId>,
     /// Whose connections the heap may have left open. Taken by the worker's first blocking call.
     predecessor: Mutex<Option<Holder>>,
 }
 
 impl RunConnections {
-    /// Also adds the operation and the worker's feature, if the run may have any use for them.
-    pub fn new(
-        node: &Inner,
-        scope: &RunScope<'_>,
-        policy: &Arc<Policy>,
-        features: &mut RunFeatures,
-    ) -> Self {
-        let table = Arc::new(ConnectionTable::new(
-            node.egress.clone(),
-            Arc::clone(policy),
-            scope.warnings.clone(),
-        ));
-        if let Some(settings) = ConnectionTable::announcement(&node.egress, policy) {
-            features.announce("tcp", settings);
-            features.add_operation(Operation::Tcp, Arc::clone(&table) as _);
-        }
-        let request = scope.request;
-        let is_resumed = request
-            .program
-            .as_ref()
-            .is_some_and(|program| program.step.is_some());
-        let predecessor = match (&request.task, scope.lock.map(|lock| lock.scope())) {
-            _ if request.replay_journal.is_some() => None,
-            (Some(_), _) if is_resumed => None,
-            (_, Some(Scope::Session(id))) => Some(Holder::Session(id)),
-            _ => None,
-        };
-        Self {
-            table,
-            keeper: Arc::clone(&node.connections),
-            owner: request.owner.clone(),
-            predecessor: Mutex::new(predecessor),
-        }
-    }
-
-    /// The connections of a run without network access.
-    #[cfg(test)]
-    pub fn closed() -> Self {
-        static EGRESS: std::sync::LazyLock<egress::Egress> =
-            std::sync::LazyLock::new(|| egress::Egress::new(&Default::default()).unwrap());
-        let policy = EGRESS.policy(std::iter::empty()).unwrap();
-        Self {
-            table: Arc::new(ConnectionTable::new(
-                EGRESS.clone(),
-                policy,
-                Default::default(),
-            )),
-            keeper: ConnectionKeeper::new(None, EGRESS.limits().tcp_idle),
-            owner: Owner::default(),
-            predecessor: Mutex::default(),
-        }
-    }
-
-    /// Takes over what was kept for a program that resumes. Returns whether its code can still learn the outcome of
-    /// every write to them.
-    pub async fn resume_program(&self, holder: &Holder) -> bool {
-        let kept = self.keeper.withdraw(holder).await;
+    /// Takes over what was kept for a task that has parked with `fence`. Returns whether its code can still learn the
+    /// outcome of every write to them.
+    pub async fn resume_program(&self, id: String, fence: u64) -> bool {
+        let kept = self.keeper.withdraw(&Holder::Task { id, fence }).await;
         kept.is_some_and(|kept| self.table.adopt_for_task(kept))
     }
+}
 
-    /// Answers a blocking call. The first one takes over what was kept, so a run that is not committed closes it.
-    pub async fn answer(&self, request: &str) -> BlockingResult {
+impl RunPart for RunConnections {
+    fn topic(&self) -> Option<Topic> {
+        Some(Topic::Tcp)
+    }
+
+    /// The first call takes over what was kept, so a run that is not committed closes it.
+    fn answer<'a>(&'a self, call: BlockingCall, _: CallScope<'a>) -> BoxFuture<'a, BlockingResult> {
         let predecessor = self
             .predecessor
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .take();
-        if let Some(holder) = predecessor
-            && let Some(kept) = self.keeper.withdraw(&holder).await
-            && tcp::is_resumption(request)
-        {
-            self.table.adopt(kept);
-        }
-        let (reply, body) = self.table.answer(request).await;
-        BlockingResult {
-            reply: reply.to_string(),
-            bytes: body.into(),
+        Box::pin(async move {
+            if let Some(holder) = predecessor
+                && let Some(kept) = self.keeper.withdraw(&holder).await
+                && tcp::is_resumption(&call.request)
+            {
+                self.table.adopt(kept);
+            }
+            let (reply, body) = self.table.answer(&call.request).await;
+            BlockingResult {
+                reply: reply.to_string(),
+                bytes: body.into(),
+            }
+        })
+    }
+
+    fn complete_reply(&self, _: &mut StoredReply, is_paused: bool) {
+        if !is_paused {
+            self.table.warn_of_unanswered_writes();
         }
     }
 
-    /// Keeps the connections that the heap has left open. Call this before the commit, because the next execution can
-    /// start as soon as that is done, and confirm the deposit after it.
-    pub async fn keep_for(&self, holder: Holder) -> Deposit {
-        match self.table.take_kept(&self.owner) {
-            Some(kept) => Box::pin(self.keeper.deposit(holder, kept, Rival::Replace)).await,
-            None => Deposit::default(),
-        }
-    }
-
-    /// Like [`Self::keep_for`], for the execution's session. The connections of any other execution close with it.
-    pub async fn keep_for_session(&self, origin: Option<Scope>) -> Deposit {
-        match origin {
-            Some(Scope::Session(id)) => self.keep_for(Holder::Session(id)).await,
-            _ => Deposit::default(),
-        }
-    }
-
-    /// Like [`Self::keep_for_session`], at the end of a durable program, whose session may have moved on without it.
-    pub async fn keep_after_program(&self, origin: Option<Scope>, task: &str) -> Deposit {
-        let Some(Scope::Session(session)) = origin else {
-            return Deposit::default();
+    /// Deposits the connections that the heap has left open for the next execution.
+    fn prepare_commit<'a>(&'a self, kind: CommitKind<'a>) -> Option<BoxFuture<'a, Confirmation>> {
+        let holder = match kind {
+            CommitKind::Run | CommitKind::ProgramEnd(_) => Holder::Session(self.session?),
+            CommitKind::Parking(task) => Holder::Task {
+                id: task.id.clone(),
+                fence: task.fence.0,
+            },
+            CommitKind::Step => return None,
         };
-        match self.table.take_kept(&self.owner) {
-            Some(kept) => Box::pin(self.keeper.hand_over(task, session, kept)).await,
-            None => Deposit::default(),
+        let kept = self.table.take_kept(&self.owner)?;
+        Some(Box::pin(async move {
+            let deposit = match (kind, holder) {
+                (CommitKind::ProgramEnd(task), Holder::Session(session)) => {
+                    self.keeper.hand_over(&task.id, session, kept).await
+                }
+                (_, holder) => self.keeper.deposit(holder, kept, Rival::Replace).await,
+            };
+            Confirmation(async move { deposit.confirm() }.boxed())
+        }))
+    }
+
+    fn end(&self, reply: &mut StoredReply) {
+        if !matches!(
+            reply.status,
+            Status::Completed | Status::Failed | Status::Running
+        ) {
+            self.table.warn_of_lasting_writes();
         }
+        self.table.warn_of_unanswered_writes();
+        self.table.close();
     }
 }

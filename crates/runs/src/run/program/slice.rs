@@ -17,8 +17,8 @@ use supervisor::{
 use worker_protocol::{BlockingCall, ConsoleLine, Topic};
 
 use super::pending_calls::PendingCalls;
-use crate::run::commands;
 use crate::run::output::Output;
+use crate::run::part::CallScope;
 use crate::run::record::ExecutionRecord;
 use crate::workspace::Workspace;
 
@@ -35,8 +35,8 @@ pub(super) struct SliceHost<'a> {
     pub cpu_before: Duration,
     /// Whether this slice has been connected to the pending calls.
     pub has_called: AtomicBool,
-    /// Whether this slice has used a connection or started a command.
-    pub has_used_host: AtomicBool,
+    /// Whether this slice has made a blocking call to a part.
+    pub has_used_part: AtomicBool,
 }
 
 impl SliceHost<'_> {
@@ -46,9 +46,13 @@ impl SliceHost<'_> {
             return None;
         }
         let what = match question.topic() {
-            Topic::Command => commands::effect_of(question),
             Topic::Mount => self.workspace.mount_effect_of(question),
-            _ => None,
+            topic => self
+                .record
+                .context
+                .parts
+                .of_topic(topic)?
+                .effect_of(question),
         }?;
         let mut table = self.pending_calls.table();
         let error = table.blocking_refusal(&what, question.origin())?;
@@ -85,7 +89,7 @@ impl RunHost for SliceHost<'_> {
     }
 
     fn may_repeat(&self, _: RestartCause) -> bool {
-        !self.has_used_host.load(Ordering::Relaxed) && !self.called_out()
+        !self.has_used_part.load(Ordering::Relaxed) && !self.called_out()
     }
 
     fn restart(&self, cause: RestartCause, waited: Duration) {
@@ -100,30 +104,20 @@ impl RunHost for SliceHost<'_> {
         self.has_called.store(true, Ordering::Release);
         self.pending_calls.table().connect(Some(to_code.clone()));
         let calls = Box::new(self.pending_calls.clone());
-        self.record.context.commands.with_wake_calls(to_code, calls)
+        self.record.context.parts.wrap_calls(&to_code, calls)
     }
 
     fn answer(&self, question: BlockingCall) -> BoxFuture<'_, BlockingResult> {
         if let Some(refusal) = self.cancellation_refusal(&question) {
             return std::future::ready(refusal).boxed();
         }
-        if matches!(question.topic(), Topic::Tcp | Topic::Command) {
-            self.has_used_host.store(true, Ordering::Relaxed);
-        }
-        if question.topic() == Topic::Command {
-            let commands = &self.record.context.commands;
-            return commands
-                .answer(question, &self.workspace, Some(&self.call_context))
-                .boxed();
-        }
-        if matches!(question.topic(), Topic::Secret | Topic::Tcp) {
-            return self.record.answer(question);
-        }
         if question.topic() != Topic::Pause {
-            return self
-                .workspace
-                .answer(question, Some(&self.call_context))
-                .boxed();
+            let scope = CallScope {
+                workspace: &self.workspace,
+                calls: Some(&self.call_context),
+                has_used_part: &self.has_used_part,
+            };
+            return self.record.answer_in(question, scope);
         }
         self.pending_calls.table().connect(None);
         self.pending_calls.table().repeats.note_pause(now_ms());

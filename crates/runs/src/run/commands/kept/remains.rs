@@ -376,11 +376,6 @@ impl LiveCommands {
         }
         Ok(Ok(checkout))
     }
-
-    /// Whether the node has started this run to commit the files of background processes.
-    pub(in crate::run::commands) fn is_for_remains(&self) -> bool {
-        self.state().commits_files_of.is_some()
-    }
 }
 
 impl Commands {

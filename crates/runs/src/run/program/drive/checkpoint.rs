@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cluster::proto::{FinishTask, SessionHold, TaskStep};
+use cluster::proto::{SessionHold, TaskStep};
 use common::util::clock::now_ms;
 use futures::FutureExt as _;
-use sessions::{Attempt, Error, HeapId, Reply, Scope, SessionLock};
+use sessions::{Attempt, Error, HeapId, Scope, SessionLock};
 use worker_protocol::Paused;
 
 use super::{APPROVAL_PAUSE_DELAY, CLIENT_PAUSE_DIVISOR, Program, suspended_end};
-use crate::run::connections::{Deposit, Holder};
+use crate::run::commit::Commit;
 use crate::run::program::pending_calls::PendingCallTable;
 use crate::run::program::step::Step;
 use crate::run::program::timeline::TimelineSegment;
@@ -43,12 +43,12 @@ impl Program<'_> {
     /// Commits a step. Returns the lock for the next slice, unless the program leaves this node.
     pub(super) async fn step(
         &mut self,
-        attempt: Attempt,
+        attempt: Box<Attempt>,
         mut reply: StoredReply,
         paused: Paused,
         workspace: &Arc<Workspace>,
     ) -> Result<ControlFlow<ExecutionEnd, SessionLock>, Error> {
-        let (packs, _references) = workspace.store_packs(&self.guard.record.owner).await?;
+        let commit = Commit::begin(self.guard, workspace).await?;
         self.pending_calls
             .admit_client_calls(self.call_context.may_call.clone())
             .boxed()
@@ -64,22 +64,15 @@ impl Program<'_> {
         reply.inputs = self.inputs.clone();
         reply.timeline = Some(Arc::new(plan.timeline));
         reply.step = Some(Arc::new(self.stored_step(plan.calls, &paused)));
-        let encoded = Reply {
-            bytes: reply.encode(),
-            end_of_task: FinishTask::default(),
-            packs,
-            step: Some(Box::new(plan.waits)),
-        };
-        let mut deposit = Deposit::default();
-        if is_suspended {
-            let holder = Holder::Task {
-                id: self.inbox.task.id.clone(),
-                fence: self.inbox.task.fence.0,
-            };
-            deposit = self.guard.record.context.connections.keep_for(holder).await;
-        }
-        let lock = attempt.step(encoded, self.is_cut_due()).boxed().await?;
-        deposit.confirm();
+        let lock = commit
+            .step(
+                attempt,
+                &reply,
+                &self.inbox.task,
+                plan.waits,
+                self.is_cut_due(),
+            )
+            .await?;
 
         if is_suspended {
             lock.close();

@@ -2,13 +2,10 @@
 
 use std::sync::Arc;
 
-use cluster::node::ProposeError;
-use futures::FutureExt as _;
 use sessions::{Attempt, AttemptOutcome, Error, Scope};
 
 use super::{Program, UNEXPECTED_REPLAY, set_output};
-use crate::run;
-use crate::run::drive::FinishGuard;
+use crate::run::commit::Commit;
 use crate::run::program::history::collect_output;
 use crate::run::program::step::Step;
 use crate::run::record::ExecutionEnd;
@@ -23,7 +20,7 @@ impl Program<'_> {
         mut reply: StoredReply,
         workspace: &Arc<Workspace>,
     ) -> Result<ExecutionEnd, Error> {
-        let FinishGuard { inner, record, .. } = self.guard;
+        let record = &self.guard.record;
         reply.warnings.extend(self.delivery.discarded().warnings());
         self.pending_calls
             .table()
@@ -61,7 +58,7 @@ impl Program<'_> {
                 .await?;
             reply.warnings.extend(overtaken.warning());
         }
-        let (packs, _references) = workspace.store_packs(&record.owner).await?;
+        let commit = Commit::begin(self.guard, workspace).await?;
         let last = Step {
             task: self.inbox.task.id.clone(),
             is_last: true,
@@ -80,29 +77,11 @@ impl Program<'_> {
             step: self.settings.resumes.then(|| Arc::new(last)),
             ..reply.clone()
         };
-        let mut on_unknown = || {
-            inner.finish(
-                record,
-                run::Error::from(Error::Propose(ProposeError::Unknown)),
-            )
-        };
-        let connections = &record.context.connections;
-        let deposit = connections
-            .keep_after_program(record.context.origin, &self.inbox.task.id)
-            .await;
-        match attempt
-            .commit(stored.to_commit(packs), &mut on_unknown)
-            .boxed()
-            .await?
-        {
-            AttemptOutcome::Committed(position) => {
-                deposit.confirm();
-                record.context.commands.committed().await;
-                Ok(ExecutionEnd {
-                    position: Some(position),
-                    ..outcome::with_commit_hint(reply, true).into()
-                })
-            }
+        match commit.end(attempt, &stored, Some(&self.inbox.task)).await? {
+            AttemptOutcome::Committed(position) => Ok(ExecutionEnd {
+                position: Some(position),
+                ..outcome::with_commit_hint(reply, true).into()
+            }),
             AttemptOutcome::Replayed(_) => Err(UNEXPECTED_REPLAY.into()),
         }
     }

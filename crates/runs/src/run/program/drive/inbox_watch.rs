@@ -141,7 +141,12 @@ impl Program<'_> {
         self.pending_calls.table().apply_claims(program);
         if program.cancelling {
             self.pending_calls.table().cancel();
-            self.guard.record.context.commands.interrupt_poll();
+            self.guard
+                .record
+                .context
+                .parts
+                .iter()
+                .for_each(|part| part.interrupt());
         }
         self.inbox_version.store(program.news, Ordering::Relaxed);
         Ok(())

@@ -29,7 +29,8 @@ use super::recover::Recovery;
 use super::recover_connections::{self, ConnectionVerdict};
 use super::slice::SliceHost;
 use super::step::ProgramStart;
-use crate::run::connections::Holder;
+use crate::client_tools::RunClient;
+use crate::run::connections::RunConnections;
 use crate::run::context::CallMode;
 use crate::run::drive::FinishGuard;
 use crate::run::limits::Limits;
@@ -56,6 +57,7 @@ struct Program<'a> {
     sessions: Sessions,
     inbox: TaskInbox,
     pending_calls: PendingCalls,
+    connections: &'a RunConnections,
     delivery: Delivery,
     call_context: CallContext,
     run: StatefulRun,
@@ -100,6 +102,10 @@ pub(in crate::run) fn drive(
                 BrokenInvariant("a durable program lacks a cluster, a task or egress").into(),
             );
         };
+        let connections = record.context.parts.find::<RunConnections>();
+        let connections = connections.ok_or(BrokenInvariant(
+            "a durable program lacks a table of connections",
+        ))?;
         let sessions = lock.sessions().clone();
         let config = inner.config.programs;
         let inbox = TaskInbox {
@@ -130,8 +136,9 @@ pub(in crate::run) fn drive(
                 inbox.clone(),
                 CallFactory::new(egress.clone(), call_context.clone()),
                 config,
-                Arc::clone(&record.context.connections.table),
+                Arc::clone(&connections.table),
             ),
+            connections,
             delivery: Delivery::new(limits.is_python),
             guard,
             sessions,
@@ -151,7 +158,7 @@ pub(in crate::run) fn drive(
             holds_session: start.holds_session || config.while_waiting == WhileWaiting::Refuse,
             hold_until_ms: None,
         };
-        if let Some(client) = &record.context.client {
+        if let Some(client) = record.context.parts.find::<RunClient>() {
             program.pending_calls.table().client_validator = Some(Arc::clone(&client.validator));
         }
         if let Some(step) = start.step {
@@ -231,12 +238,10 @@ impl Program<'_> {
                 return Ok(ControlFlow::Break(suspended_end()));
             }
             let policy = &self.call_context.policy;
-            let holder = Holder::Task {
-                id: step.task.clone(),
-                fence: step.fence,
-            };
-            let connections = &self.guard.record.context.connections;
-            let is_intact = connections.resume_program(&holder).await;
+            let resumed = self
+                .connections
+                .resume_program(step.task.clone(), step.fence);
+            let is_intact = resumed.await;
             match recover_connections::settle(
                 &self.pending_calls,
                 &self.inbox,
@@ -297,7 +302,7 @@ impl Program<'_> {
             output: Mutex::new(output),
             cpu_before: self.cpu,
             has_called: AtomicBool::new(false),
-            has_used_host: AtomicBool::new(false),
+            has_used_part: AtomicBool::new(false),
         };
         let mut run = self.run.clone();
         let mut files = slice.workspace.file_settings(true).await;
@@ -373,7 +378,7 @@ impl Program<'_> {
 
         match (attempt, paused) {
             (Ok(attempt), Some(paused)) => {
-                self.step(*attempt, reply, paused, &workspace).boxed().await
+                self.step(attempt, reply, paused, &workspace).boxed().await
             }
             (attempt, _) => {
                 let mut end = self.end(attempt.ok(), reply, &workspace).boxed().await?;

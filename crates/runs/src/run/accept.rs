@@ -13,6 +13,7 @@ use stored_data::quotas::MeteredRun;
 use supervisor::{RunAction, RunRequest};
 use tokio::time::Instant;
 use tracing::{Instrument as _, field};
+use worker_protocol::Language;
 
 use super::admission::{Admitted, ExpectedRun};
 use super::context::RunContext;
@@ -282,7 +283,7 @@ impl Runs {
             language: request.language,
             input_json: request
                 .input
-                .map(|input| json_for_code(input.get(), limits.is_python)),
+                .map(|input| json_for_code(input.get(), limits.language == Language::Python)),
             limits: limits.run,
             reproducible: None,
             ask: RunAction::Run,

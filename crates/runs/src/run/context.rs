@@ -11,6 +11,7 @@ use sessions::Scope;
 use sessions::phases::{Phase, PhaseTimer};
 use stored_data::quotas::MeteredRun;
 use supervisor::memory_budget::{ClaimKind, MemoryClaim};
+use worker_protocol::Language;
 
 use super::limits::Limits;
 use super::marker::MarkerWriter;
@@ -125,12 +126,12 @@ impl RunContext {
             call_log,
             features_json,
             separates_console_output,
-            cleanup: if limits.script_timeout_ms_max.is_some() || limits.is_python {
+            cleanup: if matches!(limits.language, Language::Bash | Language::Python) {
                 CleanupSyntax::default()
             } else {
                 CleanupSyntax::of(&request.code)
             },
-            resembles_python: !limits.is_python
+            resembles_python: limits.language != Language::Python
                 && super::script_hints::resembles_python(&request.code),
             could_use_python_template: request.replay_journal.is_none()
                 && (request.target.is_some()

@@ -13,6 +13,7 @@ use stored_data::engines::EngineGate;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
+use worker_protocol::Language;
 
 use super::admission::{Admitted, RunSlot};
 use super::commands::script::ScriptOutcome;
@@ -108,20 +109,20 @@ impl FinishGuard {
         let is_paused = matches!(&ended, Outcome::Done(done) if done.paused.is_some());
         if let Outcome::Done(done) = &ended {
             // An older engine has run nothing, and a commit would put the script into the session's history.
-            if limits.script_timeout_ms_max.is_some() {
+            if limits.language == Language::Bash {
                 ScriptOutcome::of(done)?;
             }
             for part in self.record.context.parts.iter() {
                 part.check()?;
             }
             // An older engine has run nothing, and a commit would put the code into the session's history.
-            if limits.is_python && !done.supports_python {
+            if limits.language == Language::Python && !done.supports_python {
                 return Err(sessions::PythonError::OldEngine.into());
             }
             if done.has_loaded_python && self.record.context.could_use_python_template {
                 warnings.add(super::python::slow_start_warning());
             }
-            if limits.is_python && done.python_glue_revision == 0 && !is_paused {
+            if limits.language == Language::Python && done.python_glue_revision == 0 && !is_paused {
                 warnings.add(EngineCapability::PythonFixes.missing().to_owned());
             }
             random_state_packages = sessions::bounded_package_names(&done.random_state_packages);
@@ -133,7 +134,7 @@ impl FinishGuard {
             if self.record.context.cleanup.has_using && !done.supports_top_level_using {
                 warnings.add(EngineCapability::TopLevelUsing.missing().to_owned());
             }
-            if limits.script_timeout_ms_max.is_some()
+            if limits.language == Language::Bash
                 && let Some(delivered) = &mut delivery.attachments
             {
                 let discarded = std::mem::take(&mut Arc::make_mut(delivered).discarded);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use common::config::RunConfig;
 use egress::StoredJournal;
 use supervisor::{BlockingResult, CallHandler, Outcome, WorkerSender};
-use worker_protocol::{BlockingCall, ConsoleLine};
+use worker_protocol::{BlockingCall, ConsoleLine, Language};
 
 use super::commands::RunCommands;
 use super::limits::Limits;
@@ -22,6 +22,9 @@ pub fn reply(outcome: Outcome, result_bytes_max: u64, is_script: bool) -> Stored
     let mut limits = Limits::largest(&config);
     limits.run.result_bytes_max = result_bytes_max;
     limits.script_timeout_ms_max = is_script.then_some(config.limits.timeout_ms.max);
+    if is_script {
+        limits.language = Language::Bash;
+    }
     let timeline = timeline(&outcome);
     StoredReply {
         timeline,

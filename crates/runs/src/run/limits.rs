@@ -17,8 +17,8 @@ pub(super) struct Limits {
     pub output_bytes_max: u64,
     /// Set for a `bash` run: the largest timeout that it could have asked for.
     pub script_timeout_ms_max: Option<u64>,
-    /// Whether these are the limits of a Python run.
-    pub is_python: bool,
+    /// The language that the limits are for.
+    pub language: Language,
 }
 
 impl Limits {
@@ -47,7 +47,7 @@ impl Limits {
             },
             output_bytes_max: limits.output_bytes,
             script_timeout_ms_max: None,
-            is_python: false,
+            language: Language::JavaScript,
         })
     }
 }

@@ -98,7 +98,7 @@ impl Limits {
             .zip(python_defaults(config))
             .map(|(requested, default)| requested.or(Some(default)));
         Ok(Self {
-            is_python: true,
+            language: Language::Python,
             ..Self::resolve(config, &overrides.into())?
         })
     }

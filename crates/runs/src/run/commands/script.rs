@@ -7,7 +7,7 @@ use common::old_engine::{EngineCapability, NOTHING_RAN};
 use common::util::shorten;
 use serde::Deserialize;
 use sessions::Target;
-use worker_protocol::Done;
+use worker_protocol::{Done, Language};
 
 use super::protocol::CommandFailure;
 use crate::run::limits::Limits;
@@ -128,6 +128,7 @@ impl Inner {
         };
         Ok(Limits {
             script_timeout_ms_max: Some(max_ms),
+            language: Language::Bash,
             ..Limits::resolve(&config, &overrides)?
         })
     }

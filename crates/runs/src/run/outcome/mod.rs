@@ -11,6 +11,7 @@ use serde_json::value::RawValue;
 use stored_data::quotas::QuotaError;
 use supervisor::session::CommitRefusal;
 use supervisor::{OomCause, Outcome};
+use worker_protocol::Language;
 use worker_protocol::{Done, ErrorKind, ScriptError, TimeoutReport};
 
 use super::commands::script::{self, ScriptOutcome};
@@ -26,7 +27,7 @@ const WARNINGS_MAX: usize = 64;
 /// Builds the reply for a run that reached a worker.
 pub(super) fn reply(outcome: Outcome, limits: &Limits, config: &RunConfig) -> StoredReply {
     match outcome {
-        Outcome::Done(done) if limits.script_timeout_ms_max.is_some() => ScriptOutcome::of(&done)
+        Outcome::Done(done) if limits.language == Language::Bash => ScriptOutcome::of(&done)
             .map_or_else(
                 |error| not_run(&error.into()),
                 |outcome| outcome.into_reply(&done.warnings),
@@ -263,8 +264,10 @@ fn timed_out(report: &TimeoutReport, limits: &Limits, config: &RunConfig) -> Sto
     let (activity, advice) = match (report.waiting_for.as_str(), innermost) {
         ("", None) => (String::new(), ""),
         // A Python frame also quotes its source, which belongs in the stack.
-        ("", Some(_)) if limits.is_python && report.line == 0 => (String::new(), ""),
-        ("", Some(_)) if limits.is_python => (
+        ("", Some(_)) if limits.language == Language::Python && report.line == 0 => {
+            (String::new(), "")
+        }
+        ("", Some(_)) if limits.language == Language::Python => (
             format!(" while running line {}", report.line),
             "check for an endless loop there, retry if it imports a large package for the first time, or ",
         ),
@@ -388,7 +391,7 @@ fn from_done(done: Done, limits: &Limits, config: &RunConfig) -> StoredReply {
 
 fn from_script_error(error: ScriptError, limits: &Limits, config: &RunConfig) -> StoredReply {
     let script_hint = if error.hint.is_empty() {
-        script_hints::hint(&error).filter(|_| !limits.is_python)
+        script_hints::hint(&error).filter(|_| limits.language != Language::Python)
     } else {
         Some(truncated(error.hint.clone(), 2048).into())
     };

@@ -19,6 +19,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use sessions::{Error, HeapId, RunOutcome, SessionLock, Sessions, StatefulRun};
 use stored_data::internal_error::{BrokenInvariant, RecordKey};
+use worker_protocol::Language;
 use worker_protocol::SliceSettings;
 
 use super::delivery::Delivery;
@@ -139,7 +140,7 @@ pub(in crate::run) fn drive(
                 Arc::clone(&connections.table),
             ),
             connections,
-            delivery: Delivery::new(limits.is_python),
+            delivery: Delivery::new(limits.language == Language::Python),
             guard,
             sessions,
             inbox,

@@ -67,6 +67,11 @@ capabilities! {
         NumPy integers, and crash in concurrent tasks",
         "start a new Python session, and copy the files with `mcp-v8 session cp OLD: NEW:`. If you have your own \
         template, create it again first";
+    /// The Python glue of 0.8.0 or later, whose SQLAlchemy sends the types of parameters.
+    TypedSqlParameters: "has the Python of mcp-v8 0.7.0 or earlier: `read_sql` and SQLAlchemy send parameters to \
+        PostgreSQL without their types, so a statement can select, change or delete the wrong rows",
+        "start a new Python session for such work, and copy the files with `mcp-v8 session cp OLD: NEW:`. If you have \
+        your own template, create it again first";
     /// Telling the clean-up of a cancelled task from its other code.
     CancellationCleanup: "allows a cancelled task no side effects, even in its clean-up",
         "clean up yourself, and use a new or migrated session for later tasks";

@@ -316,6 +316,11 @@ impl Connection {
         state.accepted > 1 && !state.has_said_farewell
     }
 
+    /// Whether the client speaks the protocol of PostgreSQL.
+    pub fn is_postgres(&self) -> bool {
+        matches!(locked(&self.state).requests, Requests::Postgres(_))
+    }
+
     /// Whether the client has told the server to close the connection.
     pub fn has_said_farewell(&self) -> bool {
         locked(&self.state).has_said_farewell

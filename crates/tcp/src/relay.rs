@@ -255,6 +255,9 @@ impl Relay<'_> {
             self.connection
                 .perform(self.attachment, action, lease)
                 .await;
+            if self.connection.is_postgres() {
+                self.table.state().has_used_postgres = true;
+            }
             self.pacer.after_write().await;
         }
         pending().await

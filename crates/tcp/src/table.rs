@@ -38,6 +38,7 @@ pub(crate) struct TableState {
     pub abandoned: Vec<Destination>,
     /// The first server to which this execution has written something that is unsafe to repeat.
     pub first_written: Option<Destination>,
+    pub has_used_postgres: bool,
     pub is_closed: bool,
 }
 
@@ -199,6 +200,11 @@ impl ConnectionTable {
             return Err(Failure::new(FailureCode::InvalidRequest, message));
         }
         Ok(())
+    }
+
+    /// Whether this execution has sent something to a PostgreSQL server.
+    pub fn has_used_postgres(&self) -> bool {
+        self.state().has_used_postgres
     }
 
     /// Whether a server owes an answer, and has not taken longer than a connection may be idle.

@@ -1,7 +1,9 @@
-"""Tasks in Python, whose sockets block, so that a step can be due in the middle of synchronous code."""
+"""Connections of Python. Its sockets block, so a task's step can be due in the middle of synchronous code."""
 
+import subprocess
 from pathlib import Path
 
+from tests.harness.testbed import ROOT, Node
 from tests.product.python import fixtures as python_fixtures
 
 from .fixtures import IN_DOUBT, ConnectionTest, Gate, base_config, program, unique, valkey, warnings_of
@@ -18,6 +20,17 @@ def send(*words):
 redis = connect()
 """
 INCREMENT = 'send("INCR", input["name"])\nurllib.request.urlopen(input["gate"]).read()\n"done"'
+POSTGRES_PRELUDE = """
+import os, socket, struct, urllib.parse
+def send(kind, body):
+    db.sendall(kind + struct.pack("!I", len(body) + 4) + body)
+    answer = b""
+    while not answer.endswith(b"Z\\0\\0\\0\\5I"):
+        answer += db.recv(4096)
+url = urllib.parse.urlsplit(os.environ["DATABASE_URL"])
+db = socket.create_connection((url.hostname, url.port))
+send(b"", struct.pack("!I", 3 << 16) + f"user\\0{url.username}\\0database\\0{url.path[1:]}\\0\\0".encode())
+"""
 
 
 class Tasks(ConnectionTest):
@@ -52,3 +65,26 @@ class Tasks(ConnectionTest):
         tasks[0].signal("outcome", "again")
         self.assertEqual((tasks[0].result(), valkey().query("get", new["name"])), ("done", "2"))
         self.assertIn(IN_DOUBT, warnings_of(tasks[0].end()))
+
+
+class OlderRelease(ConnectionTest):
+    def test_its_session_warns_of_untyped_parameters_when_it_uses_postgres(self):
+        self.enterContext(python_fixtures.using(Path(program())))
+        node = python_fixtures.PythonNode(config=base_config(), is_prepared=False)
+        released = node.directory / "released"
+        subprocess.run([ROOT.parent / "shared/formats/released.py", "7", "mcp-v8", released], check=True)
+        with Node(released, "--python", "--config=config.toml", directory=node.directory, port=node.port) as old_node:
+            node.client.result("1", session="old")
+            self.assertEqual(old_node.stop(), 0)
+
+        def warnings(code, session):
+            reply = node.client.run(code, session=session)
+            self.assertEqual(reply["status"], "completed", reply)
+            return warnings_of(reply)
+
+        with node:
+            self.assertRegex(warnings(POSTGRES_PRELUDE, "old"), "without their types.*start a new Python session")
+            self.assertIn("without their types", warnings('send(b"Q", b"select 1\\0")', "old"))
+            self.assertEqual(warnings("1", "old"), "")
+            self.assertEqual(warnings(f'{PRELUDE}send("PING")', "old"), "")
+            self.assertEqual(warnings(POSTGRES_PRELUDE, "new"), "")

@@ -22,7 +22,7 @@ import { forgetSymbols } from "./symbols.js";
 
 const { parse, stringify } = JSON;
 /** The node warns of heaps whose revision has known faults. */
-const REVISION = 2;
+const REVISION = 3;
 /** @type {Reply} */
 const NO_RESULT = Object.freeze({ text: "None" });
 

@@ -17,6 +17,7 @@ use worker_protocol::Language;
 
 use super::admission::{Admitted, RunSlot};
 use super::commands::script::ScriptOutcome;
+use super::connections::RunConnections;
 use super::context::CallMode;
 use super::limits::Limits;
 use super::record::{ExecutionEnd, ExecutionRecord};
@@ -24,6 +25,9 @@ use super::runs::Inner;
 use super::{Error, LocalTemplate, StoredReply, TemplateStart, outcome, script_hints, svg};
 use crate::workspace::{Delivery, Workspace};
 use supervisor::{FinishedRun, Outcome, RunHost as _, RunRequest};
+
+/// The first revision of the Python glue whose SQLAlchemy sends the types of parameters.
+const TYPED_SQL_GLUE_REVISION: u32 = 3;
 
 /// The future that runs one execution. It must outlive its caller: if dropped midway, it could leave the record
 /// unfinished.
@@ -124,6 +128,13 @@ impl FinishGuard {
             }
             if limits.language == Language::Python && done.python_glue_revision == 0 && !is_paused {
                 warnings.add(EngineCapability::PythonFixes.missing().to_owned());
+            }
+            if limits.language == Language::Python
+                && done.python_glue_revision < TYPED_SQL_GLUE_REVISION
+                && let Some(connections) = self.record.context.parts.find::<RunConnections>()
+                && connections.table.has_used_postgres()
+            {
+                warnings.add(EngineCapability::TypedSqlParameters.missing().to_owned());
             }
             random_state_packages = sessions::bounded_package_names(&done.random_state_packages);
             let bytes_max = limits.run.result_bytes_max;

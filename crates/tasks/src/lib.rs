@@ -23,11 +23,13 @@ mod follow;
 #[cfg(test)]
 #[path = "../../runs/src/run/golden_requests.rs"]
 mod golden_requests;
+mod list;
 mod metrics;
 mod overtaking;
 mod parking;
 mod progress;
 mod rate_limiter;
+mod read;
 mod record;
 mod requirements;
 mod rerun;
@@ -43,7 +45,7 @@ mod unfinished;
 pub mod webhook;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use base::erased::boxed;
 use base::names::Name;
@@ -51,9 +53,8 @@ use cluster::node::Cluster;
 use cluster::proto::command::Kind;
 use cluster::proto::hand_over::What;
 use cluster::proto::{DeleteTask, HandOver, Reason, Refused, TaskRecord};
-use cluster::state::PAGE_ROWS_MAX;
 use common::audit::AuditNote;
-use common::caller::{Caller, Owner, Role, Scope};
+use common::caller::{Caller, Owner, Role};
 use common::config::TasksConfig;
 use common::util::clock::now_ms;
 use runs::executions::Executions;
@@ -72,7 +73,6 @@ pub use self::create::{CreatedTask, EarlierAttempt};
 pub use self::error::Error;
 pub(crate) use self::error::StateConflict;
 pub use self::follow::TaskWatcher;
-use self::follow::WatchedState;
 pub(crate) use self::metrics::TaskMetrics;
 pub use self::progress::{Progress, QuestionId};
 use self::rate_limiter::TaskRateLimiter;
@@ -96,8 +96,6 @@ pub(crate) const PAUSE_MS_MAX: u64 = 24 * 3600 * 1000;
 pub const WAIT_MS_MAX: u64 = 3650 * 24 * 3600 * 1000;
 /// Maximum number of tasks scanned for one page, however few match the filter.
 const SCANNED_MAX: usize = 10_000;
-/// Maximum size of an approval's arguments in a task. The list of approvals has longer ones.
-const APPROVAL_ARGUMENTS_BYTES_MAX: usize = 16 << 10;
 
 /// The tasks of the cluster. Cheap to clone.
 #[derive(Clone)]
@@ -139,73 +137,6 @@ impl Tasks {
         }
     }
 
-    /// Returns a task with the report of its last attempt, after waiting up to `wait` for the task to finish.
-    ///
-    /// # Errors
-    /// Fails if the task does not exist for this caller, or if the state or one of the task's blobs cannot be read.
-    #[boxed]
-    pub async fn get(&self, caller: &Caller, id: &TaskId, wait: Duration) -> Result<Task, Error> {
-        self.wait_for(caller, id, wait, |_, _| false).await
-    }
-
-    /// Like [`Self::get`], but also stops waiting while the task has an open question, or when it requests an approval.
-    ///
-    /// # Errors
-    /// Fails for the same reasons as [`Self::get`].
-    #[boxed]
-    pub async fn get_or_question(
-        &self,
-        caller: &Caller,
-        id: &TaskId,
-        wait: Duration,
-    ) -> Result<Task, Error> {
-        let stops = |first: &WatchedState, now: &WatchedState| {
-            !now.questions.is_empty()
-                || now.approvals.iter().any(|it| !first.approvals.contains(it))
-        };
-        self.wait_for(caller, id, wait, stops).await
-    }
-
-    /// Like [`Self::get`], but also stops waiting while the task has an open question or approval.
-    ///
-    /// # Errors
-    /// Fails for the same reasons as [`Self::get`].
-    pub async fn get_or_input(
-        &self,
-        caller: &Caller,
-        id: &TaskId,
-        wait: Duration,
-    ) -> Result<Task, Error> {
-        let stops = |_: &WatchedState, now: &WatchedState| {
-            !now.questions.is_empty() || !now.approvals.is_empty()
-        };
-        self.wait_for(caller, id, wait, stops).await
-    }
-
-    /// Waits until the task finishes or `stops` holds for its first and its current state.
-    async fn wait_for(
-        &self,
-        caller: &Caller,
-        id: &TaskId,
-        wait: Duration,
-        stops: fn(&WatchedState, &WatchedState) -> bool,
-    ) -> Result<Task, Error> {
-        self.require_visible(caller, id).await?;
-        let until = Instant::now() + wait;
-        let mut changed = self.inner.cluster.state().watch_task(id.as_str());
-        let mut first = None;
-        loop {
-            changed.borrow_and_update();
-            let is_open = self.watched_state(id).await?.is_some_and(|now| {
-                !now.status.is_final() && !stops(first.get_or_insert_with(|| now.clone()), &now)
-            });
-            let changed = tokio::time::timeout_at(until.into(), changed.changed());
-            if !is_open || Instant::now() >= until || !matches!(changed.await, Ok(Ok(()))) {
-                return self.load_local(id).await;
-            }
-        }
-    }
-
     /// Reads a task's record linearizably. Fails with [`Error::NotFound`] if the caller may not see it.
     async fn require_visible(&self, caller: &Caller, id: &TaskId) -> Result<TaskRecord, Error> {
         self.inner.cluster.linearizable(caller.deadline()).await?;
@@ -213,143 +144,8 @@ impl Tasks {
         record.ok_or_else(|| Error::NotFound { id: id.clone() })
     }
 
-    /// Loads a task in full from this node's applied state.
-    async fn load_local(&self, id: &TaskId) -> Result<Task, Error> {
-        let record = self.inner.cluster.state().task(id.as_str()).await?;
-        let record = record.ok_or_else(|| Error::NotFound { id: id.clone() })?;
-        let report = self.inner.report_of(&record).await?;
-        let engine_warning = self.inner.engine_warning(&record).await?;
-        let has_own_code = !record::continues_another_task(&record);
-        let long = match record.request_blob.is_empty() {
-            true => None,
-            false => Some(self.inner.long_request(&record).await?),
-        };
-        let code = record::request(&record, long)?.code;
-        let runs = match record.cron.is_empty() {
-            true => Vec::new(),
-            false => self.inner.recent_tasks_of(&record).await?,
-        };
-        let step = steps::last_step(&record);
-        let overtaking = self.inner.overtaking_warning(&record).await?;
-        let session_warning = overtaking.or_else(|| self.inner.fork_advice(&record));
-        let is_held = self.inner.is_held(&record).await?;
-        let mut task = self.render(record)?;
-        if is_held {
-            task.progress.hindrance = Some(parking::HELD_REASON.to_owned());
-        }
-        task.code = Some(code);
-        task.runs = runs;
-        task.progress.warnings.extend(engine_warning);
-        task.is_kept = self.inner.is_kept;
-        task.report = match report {
-            Some(report) => Some(report),
-            None if task.status == TaskStatus::Dead => Some(task.dead_report()),
-            None => None,
-        };
-        progress::warn_of_skipped_cleanup(&mut task);
-        progress::report_cancellation(&mut task);
-        // A durable program may already have its result while it still waits for a timer or a call.
-        if let Some(step) = step.filter(|_| !task.status.is_final())
-            && let Ok(sessions) = self.inner.executions.sessions()
-        {
-            let taken = Box::pin(runs::run::program::load_step(sessions, step))
-                .await
-                .ok();
-            if let Some(step) = taken.as_ref().and_then(|it| it.reply.step.as_ref()) {
-                let warnings = &mut task.progress.warnings;
-                warnings.extend(step.all_warnings());
-                warnings.extend(session_warning.map(str::to_owned));
-                for approval in &mut task.progress.approvals {
-                    approval.warning = overtaking;
-                    approval.load_arguments(step, APPROVAL_ARGUMENTS_BYTES_MAX);
-                }
-            }
-            let segment = taken.as_ref().and_then(|step| step.reply.timeline.as_ref());
-            task.progress.line = segment
-                .and_then(|segment| segment.waiting_line())
-                .filter(|_| has_own_code);
-            task.report = taken
-                .map(|it| it.reply)
-                .filter(|it| it.result_text.is_some());
-        } else if let Some(step) = step.filter(|_| task.status != TaskStatus::Succeeded) {
-            self.add_step_warnings(&mut task, step).await;
-        }
-        Ok(task)
-    }
-
     fn render(&self, record: TaskRecord) -> Result<Task, Error> {
         record::task(record, &self.inner.cluster.state().known_nodes())
-    }
-
-    /// Lists tasks, newest first, starting after the cursor.
-    ///
-    /// # Errors
-    /// Fails if `limit` is out of range or the state cannot be read.
-    #[boxed]
-    pub async fn list(
-        &self,
-        caller: &Caller,
-        filter: &TaskFilter,
-        after: Option<TaskCursor>,
-        limit: usize,
-    ) -> Result<TaskPage, Error> {
-        if !(1..=PAGE_ROWS_MAX).contains(&limit) {
-            let max = PAGE_ROWS_MAX;
-            return Err(Error::Limit { given: limit, max });
-        }
-        self.inner.cluster.linearizable(caller.deadline()).await?;
-        if filter.excludes_finished() {
-            let page = self.list_unfinished(caller, filter, after.as_ref(), limit);
-            if let Some(page) = Box::pin(page).await? {
-                return Ok(page);
-            }
-        }
-        let state = self.inner.cluster.state();
-        let mut tasks = Vec::new();
-        let (mut cursor, mut looked_at) = (after, 0);
-        let scope = match caller.scope() {
-            Scope::One(owner) => Some(owner.record()),
-            Scope::All => None,
-        };
-        let session = scope
-            .zip(filter.session.as_ref())
-            .map(|(owner, name)| Name::new(owner, name));
-        let terms = filter.terms(scope, session.as_ref());
-        loop {
-            let from = cursor.as_ref().map(|at| (at.created_ms, &at.id[..]));
-            let owner = match caller.scope() {
-                Scope::One(owner) if !owner.is_admin() => Some(owner.record()),
-                _ => None,
-            };
-            let batch = limit.max(100);
-            let page = match owner {
-                _ if !terms.is_empty() => state.tasks_with(&terms, from, batch).await?,
-                _ if filter.groups_schedules => {
-                    state.newest_top_level_tasks(owner, from, batch).await?
-                }
-                Some(owner) => state.newest_tasks_of(owner, from, batch).await?,
-                None => state.newest_tasks(from, batch).await?,
-            };
-            for record in page.rows {
-                if tasks.len() == limit || looked_at == SCANNED_MAX {
-                    return Ok(TaskPage {
-                        tasks,
-                        next: cursor,
-                    });
-                }
-                looked_at += 1;
-                cursor = Some(TaskCursor {
-                    created_ms: record.created_ms,
-                    id: record.id.clone(),
-                });
-                if caller.lists(&record.owner) && filter.matches(&record)? {
-                    tasks.push(self.list_row(record, filter).await?);
-                }
-            }
-            if !page.more {
-                return Ok(TaskPage { tasks, next: None });
-            }
-        }
     }
 
     /// Transfers a task that is not running to another owner. The task's session name then refers to the new owner's

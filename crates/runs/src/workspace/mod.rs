@@ -5,7 +5,7 @@
 //! to it.
 //!
 //! * `workspaces`: state shared by all runs; `run_files`: the files of one run; `staged`: a run's uncommitted packs.
-//! * `change`: changes that requests make to files; `packer`: builds packs from uploaded contents.
+//! * `file_request`: the files of a request; `change`: changes that requests make to files; `packer`: builds packs from uploaded contents.
 //! * `entry`: file listings from a worker; `attachments`: the files returned with a run; `delivery`: collects them.
 //! * `mounts`: directories of the host; `pack_index`: the packs that a heap may read; `spool`: those of packages.
 
@@ -15,6 +15,7 @@ mod delivery;
 mod embedded_images;
 mod entry;
 mod failure;
+mod file_request;
 mod mounts;
 mod pack_index;
 mod package_source;
@@ -35,6 +36,7 @@ pub(crate) use delivery::UndeliveredFile;
 pub use entry::{Entry, EntryKind, FileLookup};
 pub(crate) use entry::{FileQuery, Source};
 pub use failure::Failure;
+pub use file_request::RunFileRequest;
 pub(crate) use mounts::{EntryMetadata, MountedFiles, OmittedEntries};
 pub use package_source::PythonSource;
 pub(crate) use package_source::{PackageSource, RunPackages};
@@ -42,6 +44,6 @@ pub use packer::Packer;
 pub(crate) use path::DATA_DIRECTORY;
 pub use path::{FilePath, MalformedPath};
 pub use refusal::Refusal;
-pub use run_files::{RunFileRequest, Workspace};
+pub use run_files::Workspace;
 pub use spool::{PackSpool, SpooledPack};
 pub use workspaces::Workspaces;

@@ -1,0 +1,58 @@
+//! The files that a request writes before its code runs, and those that it asks for afterwards.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Conditions, FileContents, FileInputs, FilePath};
+
+/// The file-related part of an execution request.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RunFileRequest {
+    /// Files that are written before the code runs.
+    #[serde(rename = "given")]
+    pub inline: BTreeMap<FilePath, FileContents>,
+    /// Changes applied before `inline`, whose contents are already stored as blobs.
+    #[serde(rename = "brought")]
+    pub uploaded: FileInputs,
+    /// Preconditions for each file that is written or removed.
+    pub conditions: Conditions,
+    /// The files and directories to return in the reply.
+    pub returned: Vec<FilePath>,
+    /// The reply links to a session's files, so a file that is too large for it still counts as returned.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub accepts_links: bool,
+    /// Lets a run that can make no host calls install packages. It is set only for a run on this node.
+    #[serde(skip)]
+    pub may_install: bool,
+}
+
+impl RunFileRequest {
+    /// Approximate size in memory.
+    pub fn bytes(&self) -> usize {
+        self.inline
+            .values()
+            .map(|contents| contents.as_bytes().len())
+            .sum()
+    }
+
+    /// Whether any change is a move, which older engines lack.
+    pub(crate) fn moves(&self) -> bool {
+        let mut changes = self.uploaded.changes.iter();
+        changes.any(|change| matches!(change.kind, super::ChangeKind::Move { .. }))
+    }
+
+    /// The name of a field that has a path which was given as one in `/mnt/data`.
+    pub(crate) fn field_with_data_directory(&self) -> Option<&'static str> {
+        if self.inline.keys().any(FilePath::was_in_data_directory) {
+            return Some("files");
+        }
+        let is_returned = self.returned.iter().any(FilePath::was_in_data_directory);
+        is_returned.then_some("return_files")
+    }
+
+    pub(super) fn has_changes(&self) -> bool {
+        !self.inline.is_empty() || !self.uploaded.changes.is_empty()
+    }
+}

@@ -18,17 +18,22 @@ use worker_protocol::Language;
 use super::admission::{Admitted, ExpectedRun};
 use super::context::RunContext;
 use super::drive::{ExecutionFuture, FinishGuard, drive_inline, run_stateless};
+use super::error::Error;
+use super::execution::{Execution, RequestSummary};
 use super::features::{RunScope, host_lists};
+use super::id::ExecutionId;
+use super::key;
 use super::key::Digest;
 use super::marker::MarkerWriter;
 use super::python::json_for_code;
 use super::record::{ExecutionRecord, Retention};
 use super::registry::Inserted;
+use super::reply::RunInputs;
+use super::routing_state::RoutingState;
+use super::runs::Runs;
 use super::stateful::run_stateful;
-use super::{
-    Error, Execution, ExecutionId, ExecutionRequest, RequestSummary, RoutingState, RunInputs, Runs,
-    TemplateStart, key,
-};
+use super::template::TemplateStart;
+use super::types::ExecutionRequest;
 use crate::workspace::Workspace;
 
 /// What an execution waits for first.

@@ -1,7 +1,7 @@
 //! Warns of clean-up code that could not run. A killed worker reports nothing and the node parses no code, so this
 //! module searches the text, and the warnings are conditional.
 
-use super::Status;
+use super::types::Status;
 
 /// The warning for code that was stopped from outside.
 pub const SKIPPED_CLEANUP_WARNING: &str = "the code was stopped, so any pending `finally` block or `using` disposal was \

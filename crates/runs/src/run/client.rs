@@ -6,8 +6,12 @@ use futures::stream::{self, BoxStream};
 use futures::{FutureExt as _, StreamExt as _};
 use serde::{Deserialize, Serialize};
 
+use super::error::Error;
+use super::events;
+use super::id::ExecutionId;
 use super::output::Cursor;
-use super::{Error, Event, ExecutionId, ExecutionRequest, Runs, events};
+use super::runs::Runs;
+use super::types::{Event, ExecutionRequest};
 use crate::capability::SERVER_PREFIX;
 use crate::client_tools::{
     CallListener, CallResult, ClientCall, DeclarationError, Receipt, RunClient,

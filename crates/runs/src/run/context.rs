@@ -13,11 +13,13 @@ use stored_data::quotas::MeteredRun;
 use supervisor::memory_budget::{ClaimKind, MemoryClaim};
 use worker_protocol::Language;
 
+use super::cleanup::CleanupSyntax;
+use super::error::Error;
+use super::features::RunScope;
 use super::limits::Limits;
 use super::marker::MarkerWriter;
 use super::part::Parts;
 use super::runs::Inner;
-use super::{CleanupSyntax, Error, RunScope};
 use crate::client_grants::Grant;
 use crate::workspace::Workspace;
 

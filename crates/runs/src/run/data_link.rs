@@ -6,7 +6,9 @@ use std::path::Path;
 use commands::CommandSpec;
 use common::config::{CommandsConfig, Mount};
 
-use super::{Error, ExecutionRequest, Language, Runs};
+use super::error::Error;
+use super::runs::Runs;
+use super::types::{ExecutionRequest, Language};
 use crate::workspace::{DATA_DIRECTORY, RunFileRequest};
 
 /// Whether `/mnt/data` is free to lead to the workspace.

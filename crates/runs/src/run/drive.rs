@@ -19,10 +19,14 @@ use super::admission::{Admitted, RunSlot};
 use super::commands::script::ScriptOutcome;
 use super::connections::RunConnections;
 use super::context::CallMode;
+use super::error::Error;
 use super::limits::Limits;
+use super::local_template::LocalTemplate;
 use super::record::{ExecutionEnd, ExecutionRecord};
+use super::reply::StoredReply;
 use super::runs::Inner;
-use super::{Error, LocalTemplate, StoredReply, TemplateStart, outcome, script_hints, svg};
+use super::template::TemplateStart;
+use super::{outcome, script_hints, svg};
 use crate::workspace::{Delivery, Workspace};
 use supervisor::{FinishedRun, Outcome, RunHost as _, RunRequest};
 
@@ -149,7 +153,7 @@ impl FinishGuard {
                 && let Some(delivered) = &mut delivery.attachments
             {
                 let discarded = std::mem::take(&mut Arc::make_mut(delivered).discarded);
-                warnings.extend(super::discarded_warning(&discarded));
+                warnings.extend(super::commands::discarded_warning(&discarded));
             }
         }
         self.record.context.call_log.repeats.end(warnings);

@@ -8,8 +8,8 @@ use cluster::state::{StateReader, StoreError};
 use common::caller::Owner;
 use sessions::{HeapId, Scope};
 
-use super::Runs;
 use super::record::ExecutionRecord;
+use super::runs::Runs;
 
 /// The origin of a run that starts without a heap, such as a template's setup. It never has a row.
 const BASE_IMAGE: HeapId = HeapId([0; 32]);

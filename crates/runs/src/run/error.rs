@@ -7,7 +7,9 @@ use egress::policy::PolicyError;
 use sessions::HeapId;
 use stored_data::quotas::QuotaError;
 
-use super::{CommandsError, ExecutionId, NOT_REPEATED};
+use super::commands::CommandsError;
+use super::execution_error::NOT_REPEATED;
+use super::id::ExecutionId;
 use crate::client_tools::DeclarationError;
 use crate::workspace::Refusal;
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use futures::{Stream, stream};
 
-use super::Event;
 use super::output::Cursor;
 use super::record::ExecutionRecord;
+use super::types::Event;
 
 struct Follower {
     record: Arc<ExecutionRecord>,

@@ -11,7 +11,10 @@ use serde_json::value::RawValue;
 use sessions::phases::Phases;
 use sessions::{Position, Target};
 
-use super::{ExecutionError, ExecutionId, ExecutionRequest, Status, StoredReply};
+use super::execution_error::ExecutionError;
+use super::id::ExecutionId;
+use super::reply::StoredReply;
+use super::types::{ExecutionRequest, Status};
 use crate::workspace::RunAttachments;
 
 /// A snapshot of one execution.

@@ -21,7 +21,8 @@ use tokio_util::sync::CancellationToken;
 use worker_protocol::{BlockingCall, RunFileSettings, Topic};
 
 use super::admission::Admitted;
-use super::{Error, Runs};
+use super::error::Error;
+use super::runs::Runs;
 use crate::workspace::{Entry, Failure, Workspaces};
 
 const MIB: u64 = 1 << 20;

@@ -9,11 +9,12 @@ use worker_protocol::{BlockingCall, ConsoleLine, Language};
 
 use super::commands::RunCommands;
 use super::limits::Limits;
+use super::outcome;
 use super::output::{Cursor, Output, OutputQuery};
 use super::part::RunPart as _;
 pub use super::program::fuzzing::signal_request;
 use super::program::fuzzing::timeline;
-use super::{StoredReply, outcome};
+use super::reply::StoredReply;
 use crate::workspace::Workspace;
 
 /// Builds the reply and the timeline for a worker's outcome. `is_script` selects a `bash` run.

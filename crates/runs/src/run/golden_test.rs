@@ -6,10 +6,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sessions::SessionId;
 
-use super::{
-    Event, ExecutionError, ExecutionRequest, ForwardedRun, ListPage, OutputQuery, RequestWire,
-    RoutingState, StoredReply,
-};
+use super::execution_error::ExecutionError;
+use super::output::OutputQuery;
+use super::reply::StoredReply;
+use super::request_wire::RequestWire;
+use super::routing_state::RoutingState;
+use super::types::{Event, ExecutionRequest, ForwardedRun, ListPage};
 use crate::workspace::{FileInputs, RunFileRequest};
 
 /// A request without its optional fields.

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 use common::caller::Owner;
 use sessions::{Scope, SessionId};
 
+use super::admission::ExpectedRun;
 use super::key::Key;
-use super::{ExpectedRun, Runs};
+use super::runs::Runs;
 
 /// The node incarnation that received a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

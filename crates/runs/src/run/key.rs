@@ -7,7 +7,8 @@ use common::config::PerLimit;
 use sessions::Scope;
 use sha2::{Digest as _, Sha256};
 
-use super::{Error, ExecutionRequest, RunOptions};
+use super::error::Error;
+use super::types::{ExecutionRequest, RunOptions};
 
 /// Maximum length of a key.
 const KEY_BYTES_MAX: usize = 255;
@@ -142,7 +143,8 @@ mod tests {
     use serde_json::value::RawValue;
 
     use super::*;
-    use crate::run::{Language, golden_requests};
+    use crate::run::golden_requests;
+    use crate::run::types::Language;
 
     #[test]
     fn digests_are_stable() {

@@ -5,7 +5,8 @@ use std::time::Duration;
 use common::config::{Bound, RunConfig};
 use supervisor::RunLimits;
 
-use super::{Error, Language, LimitOverrides};
+use super::error::Error;
+use super::types::{Language, LimitOverrides};
 
 /// With a smaller stack, the worker can neither run code nor report the failure. Smaller values are raised to this.
 const STACK_KB_MIN: u64 = 64;

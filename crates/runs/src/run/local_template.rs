@@ -10,10 +10,12 @@ use supervisor::session::StateLimits;
 use supervisor::{FinishedRun, RunAction, RunRequest, TemplateWorkers, Workers};
 use tokio_util::sync::CancellationToken;
 
+use super::error::Error;
 use super::limits::default_limits_of;
 use super::python_build::unavailable;
 use super::record::ExecutionRecord;
-use super::{Error, ExecutionRequest, Language, Runs};
+use super::runs::Runs;
+use super::types::{ExecutionRequest, Language};
 use crate::workspace::{SpooledPack, Workspace};
 
 /// The processes of a template, and the packs that its heap can read.

@@ -22,9 +22,12 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::context::RunContext;
+use super::error::Error;
+use super::id::ExecutionId;
 use super::key::{Digest, Key, request_digest};
+use super::routing_state::RoutingState;
 use super::runs::Inner;
-use super::{Error, ExecutionId, ExecutionRequest, RoutingState};
+use super::types::ExecutionRequest;
 
 /// Time limit for committing a marker.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,8 +5,11 @@ use supervisor::{FinishedRun, NullHost, Outcome, RunAction, RunRequest};
 use tokio_util::sync::CancellationToken;
 
 use super::admission::Admitted;
+use super::execution_error::ExecutionError;
 use super::limits::Limits;
-use super::{ExecutionError, ExecutionRequest, Language, Runs, outcome};
+use super::outcome;
+use super::runs::Runs;
+use super::types::{ExecutionRequest, Language};
 
 /// Prefix that ends the run before any user code executes. V8 still parses the whole script first.
 const ABORT_PREFIX: &str = "throw 0;";

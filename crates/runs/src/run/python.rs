@@ -4,9 +4,10 @@ use common::config::{Bound, PerLimit, RunConfig};
 use common::util::{json_text, reserved_key};
 use sessions::{PythonError, Target};
 
+use super::error::Error;
 use super::limits::Limits;
 use super::runs::Inner;
-use super::{Error, ExecutionRequest, Language, LimitOverrides};
+use super::types::{ExecutionRequest, Language, LimitOverrides};
 
 /// Enough to load the interpreter and pandas on a slow machine.
 const TIMEOUT_MS: u64 = 120_000;

@@ -19,7 +19,9 @@ use tokio_util::sync::CancellationToken;
 use worker_protocol::{BlockingCall, Topic};
 
 use super::limits::Limits;
-use super::{Language, Runs, outcome};
+use super::outcome;
+use super::runs::Runs;
+use super::types::Language;
 use crate::templates::Error;
 use crate::workspace::{PythonSource, Workspace};
 

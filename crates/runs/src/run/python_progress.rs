@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use common::caller::Owner;
 
-use super::Runs;
+use super::runs::Runs;
 
 /// The steps in progress, oldest first. Cheap to clone.
 #[derive(Clone, Default)]

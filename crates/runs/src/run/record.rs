@@ -20,15 +20,17 @@ use tokio_util::sync::CancellationToken;
 use worker_protocol::{BlockingCall, ConsoleLevel, ConsoleLine, Topic};
 
 use super::context::{CallMode, RunContext};
+use super::error::Error;
+use super::execution::{Execution, RequestSummary};
+use super::id::ExecutionId;
 use super::key::Key;
-use super::output::{Cursor, Output};
+use super::outcome;
+use super::output::{Cursor, Output, OutputPage, OutputQuery};
 use super::part::CallScope;
+use super::reply::StoredReply;
 use super::slot_holder::SlotHolder;
 use super::transcript::Transcript;
-use super::{
-    Error, Event, Execution, ExecutionId, OutputPage, OutputQuery, RequestSummary, Status,
-    StoredReply, outcome,
-};
+use super::types::{Event, Status};
 
 /// A queue wait of at least this long adds a warning to the reply.
 const QUEUE_WAIT_WARNING_MS: u64 = 1000;
@@ -421,7 +423,7 @@ impl ExecutionRecord {
             {
                 end.reply
                     .warnings
-                    .push(super::SKIPPED_CLEANUP_WARNING.to_owned());
+                    .push(super::cleanup::SKIPPED_CLEANUP_WARNING.to_owned());
             }
             state.not_run = end.not_run;
             let execution = &mut state.execution;

@@ -5,7 +5,9 @@ use egress::StoredJournal;
 use sessions::HeapId;
 
 use super::commands::journal_packs;
-use super::{Error, RunInputs, Runs};
+use super::error::Error;
+use super::reply::RunInputs;
+use super::runs::Runs;
 
 impl Runs {
     /// Checks that the history of `heap` lists every pack in the inputs of the run that produced it.

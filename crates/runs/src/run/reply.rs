@@ -12,9 +12,10 @@ use sessions::{HeapId, Reply};
 use storage::BlobId;
 use stored_data::internal_error::RecordKey;
 
-use super::{
-    ExecutionError, ExecutionRequest, LimitOverrides, ScriptOptions, Status, is_permanent_error,
-};
+use super::commands::ScriptOptions;
+use super::execution_error::ExecutionError;
+use super::outcome::is_permanent_error;
+use super::types::{ExecutionRequest, LimitOverrides, Status};
 use crate::client_tools::ClientTools;
 use crate::workspace::{FileInputs, RunAttachments};
 
@@ -151,11 +152,11 @@ fn is_zero(number: &u64) -> bool {
 
 impl StoredReply {
     /// The error that a synchronous caller gets instead of this reply, if the code did not run or was not committed.
-    pub(crate) fn refusal(&self) -> Option<super::Error> {
+    pub(crate) fn refusal(&self) -> Option<super::error::Error> {
         let error = self.error.as_ref()?;
         let is_refusal = self.status == Status::Crashed
             && [NOT_RUN, NOT_COMMITTED].contains(&error.name.as_str());
-        is_refusal.then(|| super::Error::Remote {
+        is_refusal.then(|| super::error::Error::Remote {
             code: error.code,
             detail: error.message.as_str().into(),
             errno: None,

@@ -10,8 +10,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use sessions::{HeapId, SessionId, Target, TaskFence};
 
+use super::commands::ScriptOptions;
 use super::program::ProgramStart;
-use super::{ExecutionRequest, Language, RoutingState, RunOptions, ScriptOptions};
+use super::routing_state::RoutingState;
+use super::types::{ExecutionRequest, Language, RunOptions};
 use crate::client_tools::ClientTools;
 use crate::workspace::RunFileRequest;
 

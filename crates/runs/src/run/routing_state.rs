@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use sessions::SessionId;
 
-use super::ExecutionId;
+use super::id::ExecutionId;
 
 /// What routing and earlier attempts have established about a request. A new request has the default state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

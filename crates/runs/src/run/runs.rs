@@ -21,21 +21,24 @@ use tokio::time::Instant;
 use tracing::Span;
 
 use super::admission::{Admission, ReleasedRunLimits};
-use super::commands::CommandProvider;
+use super::commands::{CommandProvider, CommandSetup, Commands, CommandsError};
 use super::connections::ConnectionProvider;
-use super::features::FeatureProviders;
+use super::engine_move::SessionMover;
+use super::error::Error;
+use super::execution::Execution;
+use super::features::{FeatureProvider, FeatureProviders};
 use super::handover::Redirects;
+use super::id::ExecutionId;
 use super::limits::Limits;
 use super::local_template::LocalTemplates;
-use super::output::Cursor;
+use super::output::{Cursor, OutputPage, OutputQuery};
 use super::python_progress::PythonProgress;
 use super::record::{ExecutionEnd, ExecutionRecord};
 use super::registry::Registry;
-use super::{
-    CommandSetup, Commands, CommandsError, Error, Event, Execution, ExecutionId, ExecutionList,
-    ExecutionRequest, FeatureProvider, Language, ListCursor, ListPage, OutputPage, OutputQuery,
-    RunStats, SessionMover, Status, events, outcome,
+use super::types::{
+    Event, ExecutionList, ExecutionRequest, Language, ListCursor, ListPage, RunStats, Status,
 };
+use super::{events, outcome};
 use crate::client_grants::{ClientGrants, Grant, GrantError};
 use crate::metrics;
 use crate::packages::Packages;

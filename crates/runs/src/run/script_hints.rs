@@ -5,7 +5,7 @@ use common::hint::{Hint, HintName};
 use common::old_engine::EngineCapability;
 use worker_protocol::ScriptError;
 
-use super::StoredReply;
+use super::reply::StoredReply;
 
 /// Returns a hint if the script error is a common mistake.
 pub(super) fn hint(error: &ScriptError) -> Option<Hint> {

@@ -6,12 +6,16 @@ use std::time::Duration;
 use sessions::phases::Phase;
 use sessions::{AttemptOutcome, EarlierRun, RunOutcome, SessionLock, StatefulRun};
 
+use super::admission::ExpectedRun;
 use super::commit::Commit;
 use super::drive::FinishGuard;
+use super::error::Error;
 use super::limits::Limits;
-use super::program::{self, ProgramStart};
+use super::program::ProgramStart;
 use super::record::ExecutionEnd;
-use super::{Error, ExpectedRun, RunInputs, Status, StoredReply, engine_move, outcome};
+use super::reply::{RunInputs, StoredReply};
+use super::types::Status;
+use super::{engine_move, outcome, program};
 use supervisor::{RunHost as _, SchedulingClass};
 
 /// A commit that takes longer than this is waiting for a disk or for other nodes, and no longer uses the CPU.

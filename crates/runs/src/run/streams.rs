@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use worker_protocol::{ConsoleLevel, ConsoleLine};
 
-use super::StoredReply;
+use super::reply::StoredReply;
 use crate::workspace::{FileContents, OutputStreams};
 
 /// The beginning of each stream. The node collects them, so that they survive a timeout, which kills the worker.

@@ -9,10 +9,10 @@ use std::time::Duration;
 use common::util::json_text;
 use worker_protocol::{PICTURE_START_BYTES, picture_type};
 
-use super::StoredReply;
 use super::admission::Admitted;
 use super::drive::FinishGuard;
 use super::limits::Limits;
+use super::reply::StoredReply;
 use crate::workspace::{Base64, Picture};
 use supervisor::{Language, NullHost, Outcome, RunAction, RunLimits, RunRequest};
 
@@ -128,7 +128,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::run::Status;
+    use crate::run::types::Status;
 
     fn is_svg(result: Value) -> bool {
         let reply = StoredReply {

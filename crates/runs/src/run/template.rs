@@ -9,7 +9,7 @@ use supervisor::{FinishedRun, Language, Outcome, RunAction, RunRequest};
 use tokio_util::sync::CancellationToken;
 use worker_protocol::RunFileSettings;
 
-use super::Error;
+use super::error::Error;
 use super::limits::default_limits_of;
 use super::record::ExecutionRecord;
 
@@ -18,7 +18,7 @@ pub struct TemplateStart {
     pub sessions: Sessions,
     pub template: TemplateHeap,
     /// The lists of the template's heap.
-    pub allowlists: super::Allowlists,
+    pub allowlists: sessions::allowlists::Allowlists,
 }
 
 impl TemplateStart {

@@ -12,11 +12,14 @@ use sessions::{HeapId, SessionId, Target, TaskFence, TemplateRequest};
 use utoipa::ToSchema;
 pub use worker_protocol::{ConsoleLevel, Language};
 
-use super::{Execution, ExecutionId, RequestWire, ScriptOptions};
+use super::commands::ScriptOptions;
+use super::execution::Execution;
+use super::id::ExecutionId;
+use super::request_wire::RequestWire;
 use crate::client_tools::ClientTools;
 use crate::workspace::RunFileRequest;
 
-/// A request to run code. What the nodes learn while they route it is in a [`super::RoutingState`].
+/// A request to run code. What the nodes learn while they route it is in a [`super::routing_state::RoutingState`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(from = "RequestWire", into = "RequestWire")]
 pub struct ExecutionRequest {

@@ -28,7 +28,7 @@ use self::fair_scheduler::FairScheduler;
 use self::retry_estimator::RetryEstimator;
 pub(super) use self::run_slot::{ReleasedSlot, RunSlot};
 pub(super) use self::waiter::SlotWaiter;
-use super::Error;
+use super::error::Error;
 use crate::metrics;
 
 /// A fixed number of run slots behind a bounded queue. Owners are served fairly, and each owner's runs in order.

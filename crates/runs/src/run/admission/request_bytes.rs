@@ -5,7 +5,7 @@ use common::fair_semaphore::{FairPermit, FairSemaphore};
 
 use super::Admission;
 use crate::metrics;
-use crate::run::Error;
+use crate::run::error::Error;
 
 /// The budget for the code and input of queued and running requests, per run slot.
 const REQUEST_BYTES_PER_RUN: usize = 16 << 20;

@@ -7,7 +7,8 @@ use common::caller::Owner;
 use common::fair_semaphore::FairPermit;
 use supervisor::SchedulingClass;
 
-use super::{Admission, SlotWaiter};
+use super::Admission;
+use super::waiter::SlotWaiter;
 use crate::metrics;
 
 /// A run that has lasted this long no longer counts toward its owner's limit on short runs.

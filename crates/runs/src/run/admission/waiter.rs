@@ -7,7 +7,8 @@ use common::caller::Owner;
 use tokio::sync::oneshot;
 
 use super::fair_scheduler::Ticket;
-use super::{Admission, RunSlot, State};
+use super::run_slot::RunSlot;
+use super::{Admission, State};
 use crate::metrics;
 
 /// How often a waiter rechecks for a slot. No event signals that the other owners have become inactive.

@@ -12,7 +12,9 @@ use common::warnings::Warnings;
 
 use super::process::Process;
 use super::protected_files::ProtectedFiles;
-use crate::run::{Language, RunScope, StoredReply};
+use crate::run::features::RunScope;
+use crate::run::reply::StoredReply;
+use crate::run::types::Language;
 
 const MOUNT_ROOT: &str = "/mnt";
 /// How much is retained of the start of the output, and of its end.

@@ -28,8 +28,8 @@ use super::protocol::{
 use super::replies::{empty_reply, options_reply, reply_with};
 use super::script::CommandsError;
 use super::warnings::{omitted_files, server_advice, temporary_files};
-use crate::run::StoredReply;
 use crate::run::admission::{Admission, Admitted, RunSlot};
+use crate::run::reply::StoredReply;
 use crate::workspace::Workspace;
 use supervisor::BlockingResult as Reply;
 

@@ -15,11 +15,11 @@ use common::config::{CommandsConfig, ProjectAccess, WorkspaceConfig};
 use sessions::{SessionId, Sessions};
 use stored_data::quotas::Quotas;
 
-use super::CommandsError;
 use super::kept::{EndCause, KeptSandboxes};
 use super::protocol::CommandFailure;
-use crate::run::runs::Inner;
-use crate::run::{ExecutionRequest, Runs, RunsParts};
+use super::script::CommandsError;
+use crate::run::runs::{Inner, Runs, RunsParts};
+use crate::run::types::ExecutionRequest;
 use crate::workspace::Workspaces;
 
 /// How often checkouts are compared with their sessions.

@@ -8,8 +8,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::protocol::Events;
+use crate::run::reply::StoredReply;
 use crate::run::streams::SeparateStreams;
-use crate::run::{Language, StoredReply};
+use crate::run::types::Language;
 use crate::workspace::FileContents;
 
 /// Maximum total size of `env`, which is the kernel's limit on one variable.

@@ -6,7 +6,7 @@ use commands::checkout::{CheckoutError, Replaced, Tree};
 use common::error_code::{CallerError, ErrorCode};
 use serde::{Deserialize, Serialize};
 
-use super::KeptProcess;
+use super::kept::KeptProcess;
 
 /// A request about the command `id`, a number that the worker chooses.
 #[derive(Deserialize)]

@@ -10,9 +10,12 @@ use sessions::Target;
 use worker_protocol::{Done, Language};
 
 use super::protocol::CommandFailure;
+use crate::run::error::Error;
+use crate::run::execution_error::ExecutionError;
 use crate::run::limits::Limits;
+use crate::run::reply::StoredReply;
 use crate::run::runs::Inner;
-use crate::run::{Error, ExecutionError, ExecutionRequest, LimitOverrides, Status, StoredReply};
+use crate::run::types::{ExecutionRequest, LimitOverrides, Status};
 
 /// The node does not trust the worker to limit its messages.
 const MESSAGE_BYTES_MAX: usize = 4096;

@@ -14,10 +14,14 @@ use supervisor::{OomCause, Outcome};
 use worker_protocol::Language;
 use worker_protocol::{Done, ErrorKind, ScriptError, TimeoutReport};
 
-use super::commands::script::{self, ScriptOutcome};
+use super::commands::script;
+use super::commands::script::ScriptOutcome;
+use super::error::Error;
+use super::execution_error::{ExecutionError, NOT_REPEATED};
 use super::limits::Limits;
-use super::reply::NOT_RUN;
-use super::{Error, ExecutionError, NOT_REPEATED, Status, StoredReply, script_hints};
+use super::reply::{NOT_RUN, StoredReply};
+use super::script_hints;
+use super::types::Status;
 use crate::workspace::UndeliveredFile;
 
 /// Maximum size of a message, stack trace or warning. The node does not trust the worker to limit them.

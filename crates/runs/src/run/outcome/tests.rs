@@ -1,7 +1,7 @@
 //! Tests of the conversion from worker outcomes to replies.
 
 use super::*;
-use crate::run::LimitOverrides;
+use crate::run::types::LimitOverrides;
 
 fn reply_for(outcome: Outcome) -> StoredReply {
     let config = RunConfig::default();

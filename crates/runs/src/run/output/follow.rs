@@ -1,7 +1,8 @@
 //! Reads console output entry by entry, for live followers.
 
-use super::{Output, Segment, into_text, prefix};
-use crate::run::Event;
+use super::segment::Segment;
+use super::{Output, into_text, prefix};
+use crate::run::types::Event;
 
 /// A follower's position in the output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use worker_protocol::ConsoleLine;
 
 use super::*;
-use crate::run::Event;
+use crate::run::types::Event;
 
 fn line(level: ConsoleLevel, text: &str) -> ConsoleLine {
     ConsoleLine {

@@ -16,7 +16,8 @@ use worker_protocol::Pause;
 use worker_protocol::to_worker::Frame;
 
 use super::pending_calls::PendingCalls;
-use super::schema::{self, Matcher};
+use super::schema;
+use super::schema::Matcher;
 use super::step::{DiscardedSignals, complete_answer};
 use crate::run::python::json_for_code;
 

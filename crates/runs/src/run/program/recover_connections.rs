@@ -14,9 +14,9 @@ use sessions::Error;
 use stored_data::internal_error::RecordKey;
 use worker_protocol::Operation;
 
-use super::OUTCOME_SIGNAL;
 use super::inbox::TaskInbox;
 use super::pending_calls::{PendingCallTable, PendingCalls};
+use super::recover::OUTCOME_SIGNAL;
 use super::step::Stage;
 
 const SCHEMA: &str = r#"{"enum":["again","failed"]}"#;

@@ -7,13 +7,13 @@ use egress::{CallIdempotencyKey, CallShape, Failure, FailureCode, RepeatTracker}
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use sessions::allowlists::Allowlists;
 use sessions::{HeapId, SessionId};
 use worker_protocol::{Answer, BodyChunk, Call, Operation};
 
 use super::cancellation::CancellationGuard;
 use super::pending_calls::{ApprovalRequest, ClientRequest};
 use crate::client_tools::CallResult;
-use crate::run::Allowlists;
 use crate::workspace::Base64;
 
 /// Maximum number of times that a task may lose its node without taking a step before it is abandoned.

@@ -13,9 +13,11 @@ use common::config::RunConfig;
 use sessions::Scope;
 
 use self::retained::{Measure, RetainedExecution, RetainedExecutions};
+use super::error::Error;
+use super::id::ExecutionId;
 use super::key::{Digest, Key};
 use super::record::ExecutionRecord;
-use super::{Error, ExecutionId, ListCursor, ListPage};
+use super::types::{ListCursor, ListPage};
 
 /// All executions known to this node.
 pub(super) struct Registry {

@@ -8,15 +8,15 @@ use egress::StoredJournal;
 use sessions::phases::{Phase, PhaseTimer};
 use stored_data::quotas::Quotas;
 
-use super::super::admission::{Admission, Admitted, ReleasedRunLimits};
-use super::super::context::{CallMode, RunContext};
-use super::super::limits::Limits;
-use super::super::outcome;
-use super::super::record::Retention;
-use supervisor::memory_budget::{ClaimKind, MemoryBudget};
-
 use super::*;
-use crate::run::{RequestSummary, Status};
+use crate::run::admission::{Admission, Admitted, ReleasedRunLimits};
+use crate::run::context::{CallMode, RunContext};
+use crate::run::execution::RequestSummary;
+use crate::run::limits::Limits;
+use crate::run::outcome;
+use crate::run::record::Retention;
+use crate::run::types::Status;
+use supervisor::memory_budget::{ClaimKind, MemoryBudget};
 
 const AWAY: ReleasedRunLimits = ReleasedRunLimits {
     runs_max: 0,

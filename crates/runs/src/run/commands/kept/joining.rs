@@ -14,12 +14,14 @@ use sessions::SessionId;
 use stored_data::quotas::MeteredRun;
 use tokio::sync::OwnedMutexGuard;
 
-use super::{EndCause, Ending, Fate, Kept, KeptProcess, SandboxAccess, locked};
-use crate::run::StoredReply;
+use super::lifetime::EndCause;
+use super::remains::{Ending, Fate};
+use super::{Kept, KeptProcess, SandboxAccess, locked};
 use crate::run::commands::live::LiveCommands;
 use crate::run::commands::packs::with_packs;
 use crate::run::commands::protocol::{CommandEnd, CommandFailure, CommandLine};
 use crate::run::commands::warnings::{ended_processes, omitted_files};
+use crate::run::reply::StoredReply;
 use crate::workspace::Workspace;
 
 /// A run's exclusive use of a kept sandbox. Dropping it ends a sandbox whose state no commit describes.

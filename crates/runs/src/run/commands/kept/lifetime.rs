@@ -12,8 +12,9 @@ use futures::FutureExt as _;
 use sessions::{SessionId, Tenure, TenureEnd};
 use stored_data::quotas::QuotaError;
 
-use super::{Fate, Kept, distinct_names, locked};
-use crate::run::commands::Commands;
+use super::remains::Fate;
+use super::{Kept, distinct_names, locked};
+use crate::run::commands::node::Commands;
 
 /// What ends a sandbox at once. The causes that discard its files come first.
 const ENDS: &[TenureEnd] = &[
@@ -207,7 +208,7 @@ impl Kept {
         }
         let state = node.cluster.as_ref()?.state();
         drop(self.files.try_lock().ok()?);
-        if let Some(runs) = node.runs().filter(crate::run::Runs::is_leaving) {
+        if let Some(runs) = node.runs().filter(crate::run::runs::Runs::is_leaving) {
             // The runs that the node has accepted may need the processes.
             return (!runs.has_run_in(self.session)).then_some(EndCause::Drained);
         }

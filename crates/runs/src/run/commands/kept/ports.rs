@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 
 use super::lifetime::EndCause;
 use super::{Kept, KeptProcess, listed};
-use crate::run::commands::Commands;
+use crate::run::commands::node::Commands;
 
 /// Why a port of a session cannot be reached.
 #[derive(Debug, thiserror::Error)]

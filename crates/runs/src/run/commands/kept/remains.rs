@@ -18,14 +18,18 @@ use common::util::backoff::Backoff;
 use common::util::hex;
 use sessions::{HeapId, Point, Scope, SessionId, Target};
 
-use super::lifetime::CHECK_PERIOD;
-use super::{EndCause, Hold, Kept, locked};
-use crate::run::commands::Commands;
+use super::joining::Hold;
+use super::lifetime::{CHECK_PERIOD, EndCause};
+use super::{Kept, locked};
 use crate::run::commands::live::LiveCommands;
+use crate::run::commands::node::Commands;
 use crate::run::commands::packs::with_packs;
 use crate::run::commands::protocol::{CommandEnd, CommandFailure};
 use crate::run::commands::warnings::ended_processes;
-use crate::run::{Error, ExecutionRequest, Language, LimitOverrides, RoutingState, Runs};
+use crate::run::error::Error;
+use crate::run::routing_state::RoutingState;
+use crate::run::runs::Runs;
+use crate::run::types::{ExecutionRequest, Language, LimitOverrides};
 use crate::workspace::Workspace;
 
 /// The code of a run that only commits the files of background processes. It describes that in the session's log.

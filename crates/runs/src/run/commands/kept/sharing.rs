@@ -8,7 +8,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use commands::checkout::Tree;
 
-use super::{EndCause, Ending, Hold};
+use super::joining::Hold;
+use super::lifetime::EndCause;
+use super::remains::Ending;
 use crate::run::commands::live::LiveCommands;
 use crate::run::commands::packs::with_packs;
 use crate::run::commands::protocol::{CommandEnd, CommandFailure};

@@ -13,11 +13,14 @@ use worker_protocol::Paused;
 
 use super::{APPROVAL_PAUSE_DELAY, CLIENT_PAUSE_DIVISOR, Program, suspended_end};
 use crate::run::commit::Commit;
+use crate::run::outcome;
 use crate::run::program::pending_calls::PendingCallTable;
 use crate::run::program::step::Step;
 use crate::run::program::timeline::TimelineSegment;
 use crate::run::record::ExecutionEnd;
-use crate::run::{Runs, Status, StoredReply, outcome};
+use crate::run::reply::StoredReply;
+use crate::run::runs::Runs;
+use crate::run::types::Status;
 use crate::workspace::Workspace;
 
 /// How long before its timer a program is woken; it waits out the remainder in its process. This is roughly the time

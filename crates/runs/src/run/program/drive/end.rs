@@ -6,10 +6,11 @@ use sessions::{Attempt, AttemptOutcome, Error, Scope};
 
 use super::{Program, UNEXPECTED_REPLAY, set_output};
 use crate::run::commit::Commit;
+use crate::run::outcome;
 use crate::run::program::history::collect_output;
 use crate::run::program::step::Step;
 use crate::run::record::ExecutionEnd;
-use crate::run::{RunInputs, StoredReply, outcome};
+use crate::run::reply::{RunInputs, StoredReply};
 use crate::workspace::Workspace;
 
 impl Program<'_> {

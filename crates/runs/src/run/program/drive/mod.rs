@@ -27,7 +27,8 @@ use super::history::load_step;
 use super::inbox::TaskInbox;
 use super::pending_calls::PendingCalls;
 use super::recover::Recovery;
-use super::recover_connections::{self, ConnectionVerdict};
+use super::recover_connections;
+use super::recover_connections::ConnectionVerdict;
 use super::slice::SliceHost;
 use super::step::ProgramStart;
 use crate::client_tools::RunClient;
@@ -35,9 +36,11 @@ use crate::run::connections::RunConnections;
 use crate::run::context::CallMode;
 use crate::run::drive::FinishGuard;
 use crate::run::limits::Limits;
+use crate::run::outcome;
 use crate::run::output::Output;
 use crate::run::record::ExecutionEnd;
-use crate::run::{RunInputs, Status, StoredReply, outcome};
+use crate::run::reply::{RunInputs, StoredReply};
+use crate::run::types::Status;
 use supervisor::Outcome;
 
 /// The run of a durable program has no idempotency key, so no earlier run can answer for it.

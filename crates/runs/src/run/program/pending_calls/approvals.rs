@@ -12,8 +12,8 @@ use sha2::{Digest as _, Sha256};
 use worker_protocol::Pause;
 use worker_protocol::to_worker::Frame;
 
-use super::super::step::{OpenCall, Stage, failed_answer};
 use super::{OPEN_MAX, PendingCallEntry, PendingCallTable};
+use crate::run::program::step::{OpenCall, Stage, failed_answer};
 
 /// Maximum size of the arguments that are copied into the task's record. Longer ones are read from the step.
 const INLINE_ARGUMENTS_BYTES_MAX: usize = 2048;

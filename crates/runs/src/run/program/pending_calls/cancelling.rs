@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use worker_protocol::to_worker::Frame;
 use worker_protocol::{BodyChunk, CancelNotice, Operation, Origin};
 
-use super::super::step::{OpenCall, Stage};
 use super::PendingCallTable;
+use crate::run::program::step::{OpenCall, Stage};
 
 impl PendingCallTable {
     /// Requests cancellation. The program's waits are rejected only after all sent calls have their responses, so that

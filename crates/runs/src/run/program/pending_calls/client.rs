@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use worker_protocol::to_worker::Frame;
 use worker_protocol::{Answer, Operation};
 
-use super::super::step::{OpenCall, Stage, failed_answer};
 use super::secrets::Relocation;
 use super::{OPEN_MAX, PendingCallEntry, PendingCallTable, PendingCalls};
 use crate::client_tools::{CallTarget, is_error};
+use crate::run::program::step::{OpenCall, Stage, failed_answer};
 
 /// What a step stores about a call to a client's tool.
 #[derive(Clone, Debug, Serialize, Deserialize)]

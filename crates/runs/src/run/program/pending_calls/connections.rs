@@ -8,9 +8,9 @@ use egress::{Failure, FailureCode};
 use worker_protocol::Pause;
 use worker_protocol::to_worker::Frame;
 
-use super::super::inbox::TaskInbox;
-use super::super::step::Stage;
 use super::{PendingCallTable, PendingCalls};
+use crate::run::program::inbox::TaskInbox;
+use crate::run::program::step::Stage;
 
 /// Completes when the task's record lists `connection`. Without that, a node that resumes the program from its last
 /// step would not know that it may repeat a write.

@@ -6,9 +6,9 @@ use egress::Objection;
 use worker_protocol::Call;
 use worker_protocol::to_worker::Frame;
 
-use super::super::step::{Stage, failed_answer};
 use super::PendingCallTable;
 use super::secrets::Relocation;
+use crate::run::program::step::{Stage, failed_answer};
 
 impl PendingCallTable {
     /// Starts tracking a call whose body is complete. Returns whether its rule keeps it from being sent.

@@ -2,8 +2,8 @@
 
 use egress::CallFactory;
 
-use super::super::step::Stage;
 use super::PendingCallTable;
+use crate::run::program::step::Stage;
 
 /// Maximum number of secret names stored in a task's record.
 pub(super) const SECRETS_MAX: usize = 64;

@@ -9,9 +9,11 @@ use egress::{CallRecord, Effect};
 use worker_protocol::to_worker::Frame;
 use worker_protocol::{BodyChunk, Pause};
 
-use super::super::signal_request;
-use super::super::step::{LOSSES_MAX, OpenCall, Stage, Step, complete_answer, connection_lost};
 use super::{PendingCallEntry, PendingCallTable};
+use crate::run::program::signal_request;
+use crate::run::program::step::{
+    LOSSES_MAX, OpenCall, Stage, Step, complete_answer, connection_lost,
+};
 
 impl PendingCallTable {
     /// Whether only signal waits, client calls, calls that await approval and idle TCP connections are pending, and

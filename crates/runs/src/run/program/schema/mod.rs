@@ -26,7 +26,8 @@ use serde_json::{Map, Value, json};
 pub(super) use self::patterns::Matcher;
 use self::patterns::{Matches, Queries};
 use self::walk::{Instance, for_each_subschema};
-use crate::run::{Error, Runs};
+use crate::run::error::Error;
+use crate::run::runs::Runs;
 
 const SCHEMA_URL: &str = "urn:signal";
 /// Maximum time for the patterns of a signal that is being sent.

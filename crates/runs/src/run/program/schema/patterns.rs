@@ -13,8 +13,8 @@ use supervisor::{Language, NullHost, OomCause, Outcome, RunAction, RunLimits, Ru
 use tokio_util::sync::CancellationToken;
 
 use super::walk::{Instance, for_each_subschema};
-use crate::run::Error;
 use crate::run::admission::Admitted;
+use crate::run::error::Error;
 use crate::run::runs::Inner;
 
 /// Maximum size of the strings of one signal, each counted once for every pattern that can apply to it.

@@ -10,8 +10,9 @@ use utoipa::ToSchema;
 use worker_protocol::Operation;
 
 pub(super) use self::recorder::TimelineRecorder;
+use super::history::CommittedStep;
+use super::signal_request;
 use super::step::{OpenCall, Stage};
-use super::{CommittedStep, signal_request};
 
 /// Maximum length of each text in an event.
 const TEXT_BYTES_MAX: usize = 200;

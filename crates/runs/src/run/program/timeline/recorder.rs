@@ -13,7 +13,7 @@ use worker_protocol::to_worker::Frame;
 use super::{
     TimelineEvent, TimelineEventKind, TimelineEventState, TimelineSegment, call_event_id, excerpt,
 };
-use crate::run::program::CommittedStep;
+use crate::run::program::history::CommittedStep;
 use crate::run::program::step::{OpenCall, Stage};
 
 /// Maximum number of events per slice that code can produce without taking a step, such as safe calls and sleeps. The

@@ -166,10 +166,11 @@ impl RunPart for RunConnections {
     }
 
     fn end(&self, reply: &mut StoredReply) {
-        if !matches!(
+        let is_stopped = !matches!(
             reply.status,
             Status::Completed | Status::Failed | Status::Running
-        ) {
+        );
+        if is_stopped && !reply.is_thrown_cancellation() {
             self.table.warn_of_lasting_writes();
         }
         self.table.warn_of_unanswered_writes();

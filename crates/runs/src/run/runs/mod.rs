@@ -1,4 +1,9 @@
-//! [`Runs`], the handle for querying, cancelling and draining this node's executions.
+//! [`Runs`], the handle of this node's executions, and the services behind it.
+//!
+//! * `queries`: reads and cancels executions; `drain`: stops accepting them.
+
+mod drain;
+mod queries;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
@@ -7,40 +12,28 @@ use std::time::{Duration, Instant as StdInstant};
 use base::erased;
 use cluster::node::{Cluster, Phase};
 use cluster::proto::TaskRecord;
-use common::caller::{Caller, Role};
 use common::config::{ClientAccess, QuotasConfig, RunConfig};
 use common::util::clock::now_ms;
 use egress::Egress;
-use futures::Stream;
 use sessions::{DeferredLoad, Sessions};
 use stored_data::quotas::Quotas;
 use supervisor::memory_budget::MemoryBudget;
 use supervisor::{RunLimits, Workers};
 use tokio::sync::{Notify, watch};
-use tokio::time::Instant;
-use tracing::Span;
 
 use super::admission::{Admission, ReleasedRunLimits};
 use super::commands::{CommandProvider, CommandSetup, Commands, CommandsError};
 use super::connections::ConnectionProvider;
 use super::engine_move::SessionMover;
 use super::error::Error;
-use super::execution::Execution;
 use super::features::{FeatureProvider, FeatureProviders};
 use super::handover::Redirects;
-use super::id::ExecutionId;
 use super::limits::Limits;
 use super::local_template::LocalTemplates;
-use super::output::{Cursor, OutputPage, OutputQuery};
 use super::python_progress::PythonProgress;
-use super::record::{ExecutionEnd, ExecutionRecord};
 use super::registry::Registry;
-use super::types::{
-    Event, ExecutionList, ExecutionRequest, Language, ListCursor, ListPage, RunStats, Status,
-};
-use super::{events, outcome};
+use super::types::{ExecutionRequest, Language};
 use crate::client_grants::{ClientGrants, Grant, GrantError};
-use crate::metrics;
 use crate::packages::Packages;
 use crate::tools::Tools;
 use crate::workspace::Workspaces;
@@ -77,10 +70,10 @@ pub(super) struct Inner {
     /// Never lock the registry while holding this lock.
     pub(super) redirects: Mutex<Redirects>,
     pub(super) incarnation: u64,
-    draining: AtomicBool,
+    pub(super) draining: AtomicBool,
     /// Whether an operator has temporarily stopped this node from accepting work.
     paused: AtomicBool,
-    idle: Notify,
+    pub(super) idle: Notify,
 }
 
 /// What [`Runs`] is built from.
@@ -280,173 +273,6 @@ impl Runs {
             _ => Limits::resolve(config, &request.options.limits),
         }
     }
-
-    /// Checks that the caller may see an execution.
-    ///
-    /// # Errors
-    /// Returns [`Error::NotFound`] both for an unknown execution and for another owner's, so that callers cannot tell
-    /// the two apart.
-    pub fn require_visible(&self, caller: &Caller, id: &ExecutionId) -> Result<(), Error> {
-        let record = self.inner.registry.get(id)?;
-        if caller.can_see(&record.owner)
-            && (caller.role == Role::Admin || !self.is_of_moved_chat(&record))
-        {
-            Ok(())
-        } else {
-            Err(Error::NotFound { id: *id })
-        }
-    }
-
-    /// Whether a chat of Open WebUI ran under the owner of the key, as it does during an upgrade, and is now a person's.
-    fn is_of_moved_chat(&self, record: &super::record::ExecutionRecord) -> bool {
-        record.is_finished_in_chat()
-            && !record.owner.is_person()
-            && self.inner.cluster.as_ref().is_some_and(|cluster| {
-                let state = cluster.state();
-                state.all_members_support(cluster::state::Feature::ChatOwners)
-            })
-    }
-
-    /// Waits up to `at_most` for the execution to finish, then returns its current state.
-    pub async fn wait(&self, id: &ExecutionId, at_most: Duration) -> Result<Execution, Error> {
-        let record = self.inner.registry.get(id)?;
-        record.wait_finished(Some(Instant::now() + at_most)).await;
-        Ok(record.view())
-    }
-
-    /// Returns the execution's current state.
-    pub fn get(&self, id: &ExecutionId) -> Result<Execution, Error> {
-        Ok(self.inner.registry.get(id)?.view())
-    }
-
-    /// Lists executions, newest first, without their results and output.
-    pub fn list(&self, page: ListPage) -> ExecutionList {
-        let (mut records, next) = self.inner.registry.list(&page);
-        records.retain(|record| page.owner.is_none() || !self.is_of_moved_chat(record));
-        ExecutionList {
-            executions: records.iter().map(|record| record.summary()).collect(),
-            cursors: Vec::from_iter(records.iter().map(|record| ListCursor(record.order + 1))),
-            next,
-        }
-    }
-
-    /// Returns a page of the execution's console output, and its status.
-    pub fn output(
-        &self,
-        id: &ExecutionId,
-        query: OutputQuery,
-    ) -> Result<(OutputPage, Status), Error> {
-        Ok(self.inner.registry.get(id)?.page(query))
-    }
-
-    /// Streams the execution's past and future console output, followed by an end event.
-    pub fn events(
-        &self,
-        id: &ExecutionId,
-    ) -> Result<impl Stream<Item = Event> + Send + Unpin + 'static + use<>, Error> {
-        self.events_after(id, 0)
-    }
-
-    /// Like [`Self::events`], but resumes after the event numbered `seq`.
-    pub fn events_after(
-        &self,
-        id: &ExecutionId,
-        seq: u64,
-    ) -> Result<impl Stream<Item = Event> + Send + Unpin + 'static + use<>, Error> {
-        let record = self.inner.registry.get(id)?;
-        let cursor = match seq {
-            0 => Cursor::default(),
-            seq => record.cursor_after(seq),
-        };
-        Ok(events::follow(record, cursor))
-    }
-
-    /// Cancels the execution and returns its current status. A queued execution finishes immediately, a running one
-    /// shortly afterwards, and a finished one is unaffected.
-    pub fn cancel(&self, id: &ExecutionId) -> Result<Status, Error> {
-        let record = self.inner.registry.get(id)?;
-        self.inner.cancel(&record);
-        Ok(record.status())
-    }
-
-    /// Cancels the execution, waits up to `at_most` for it to finish, and returns its status.
-    pub async fn cancel_and_wait(
-        &self,
-        id: &ExecutionId,
-        at_most: Duration,
-    ) -> Result<Status, Error> {
-        let record = self.inner.registry.get(id)?;
-        self.inner.cancel(&record);
-        record.wait_finished(Some(Instant::now() + at_most)).await;
-        Ok(record.status())
-    }
-
-    /// Returns the current statistics.
-    pub fn stats(&self) -> RunStats {
-        let (retained, retained_bytes) = self.inner.registry.size();
-        RunStats {
-            queued: self.inner.admission.queued(),
-            running: self.inner.admission.running(),
-            unfinished: self.inner.registry.unfinished_count(),
-            runs_max: self.inner.config.runs_max,
-            queue_max: self.inner.config.queue_max,
-            tasks_waiting_for_session: self.inner.admission.tasks_waiting_for_session(),
-            retained,
-            retained_bytes,
-            draining: self.inner.draining(),
-        }
-    }
-
-    /// Pauses or resumes accepting new executions, at an operator's request.
-    pub fn set_paused(&self, paused: bool) {
-        self.inner.paused.store(paused, Ordering::SeqCst);
-    }
-
-    /// Permanently stops accepting new executions.
-    pub fn begin_drain(&self) {
-        self.inner.draining.store(true, Ordering::SeqCst);
-    }
-
-    /// Whether [`Self::begin_drain`] was called.
-    pub(crate) fn is_stopping(&self) -> bool {
-        self.inner.draining.load(Ordering::SeqCst)
-    }
-
-    /// Waits for all executions to finish and cancels those still unfinished at the deadline. Returns how many were
-    /// cancelled.
-    pub async fn drained(&self, deadline: Duration) -> usize {
-        /// A killed process exits almost immediately. This only bounds the wait in case of a bug.
-        const KILL_MAX: Duration = Duration::from_secs(5);
-        if self.idle_until(Instant::now() + deadline).await {
-            return 0;
-        }
-        let left = self.inner.registry.unfinished();
-        for record in &left {
-            record.mark_shutdown();
-            self.inner.cancel(record);
-        }
-        if !self.idle_until(Instant::now() + KILL_MAX).await {
-            tracing::error!(
-                left = self.inner.registry.unfinished_count(),
-                "executions did not finish after being cancelled"
-            );
-        }
-        left.len()
-    }
-
-    async fn idle_until(&self, deadline: Instant) -> bool {
-        loop {
-            let notified = self.inner.idle.notified();
-            tokio::pin!(notified);
-            notified.as_mut().enable();
-            if self.inner.registry.unfinished_count() == 0 {
-                return true;
-            }
-            if tokio::time::timeout_at(deadline, notified).await.is_err() {
-                return false;
-            }
-        }
-    }
 }
 
 impl Inner {
@@ -509,56 +335,5 @@ impl Inner {
 
     pub(super) fn draining(&self) -> bool {
         self.draining.load(Ordering::SeqCst) || self.paused.load(Ordering::SeqCst)
-    }
-
-    pub(super) fn cancel(&self, record: &Arc<ExecutionRecord>) {
-        record.cancel.cancel();
-        if record.status() == Status::Queued {
-            self.finish(record, outcome::cancelled());
-        }
-    }
-
-    /// Finishes the execution, unless it has already finished.
-    pub(super) fn finish(&self, record: &Arc<ExecutionRecord>, end: impl Into<ExecutionEnd>) {
-        let mut end = end.into();
-        let duration = end.duration;
-        if end.reply.status == Status::Cancelled && record.is_stopped_by_shutdown() {
-            end = ExecutionEnd {
-                duration,
-                ..outcome::node_stopped().into()
-            };
-        }
-        if end.reply.status == Status::Cancelled
-            && let Some(error) = record.over_quota.get()
-        {
-            end = ExecutionEnd {
-                duration,
-                ..outcome::over_quota(error).into()
-            };
-        }
-        if !record.is_committed.load(Ordering::Relaxed)
-            && let Some(error) = record.marker_error()
-        {
-            end = error.into();
-        } else if record
-            .context
-            .marker
-            .as_ref()
-            .is_some_and(|marker| marker.is_pending())
-        {
-            let warning = "a call was not sent, because the run ended before the cluster had recorded its idempotency key";
-            end.reply.warnings.push(warning.to_owned());
-        }
-        let status = end.reply.status;
-        let Some(retained_bytes) = record.finish(end) else {
-            return;
-        };
-        Span::current().record("status", status.as_str());
-        tracing::debug!(execution_id = %record.id, status = status.as_str(), "execution finished");
-        metrics::execution_finished(status.as_str(), duration, record.output_bytes_total());
-        self.registry.finished(record, retained_bytes);
-        if self.draining.load(Ordering::SeqCst) && self.registry.unfinished_count() == 0 {
-            self.idle.notify_waiters();
-        }
     }
 }

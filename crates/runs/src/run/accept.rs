@@ -20,7 +20,7 @@ use super::context::RunContext;
 use super::drive::{ExecutionFuture, FinishGuard, drive_inline, run_stateless};
 use super::error::Error;
 use super::execution::{Execution, RequestSummary};
-use super::features::{RunScope, host_lists};
+use super::feature::{RunScope, host_lists};
 use super::id::ExecutionId;
 use super::key;
 use super::key::Digest;

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::error::Error;
 use super::events;
 use super::id::ExecutionId;
-use super::output::Cursor;
 use super::runs::Runs;
+use super::transcript::output::Cursor;
 use super::types::{Event, ExecutionRequest};
 use crate::capability::SERVER_PREFIX;
 use crate::client_tools::{

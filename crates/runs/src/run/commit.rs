@@ -16,7 +16,7 @@ use supervisor::RunHost as _;
 
 use super::drive::FinishGuard;
 use super::error::Error as RunError;
-use super::part::{CommitKind, Confirmation};
+use super::feature::part::{CommitKind, Confirmation};
 use super::reply::StoredReply;
 use crate::workspace::Workspace;
 

@@ -13,12 +13,12 @@ use stored_data::quotas::MeteredRun;
 use supervisor::memory_budget::{ClaimKind, MemoryClaim};
 use worker_protocol::Language;
 
-use super::cleanup::CleanupSyntax;
 use super::error::Error;
-use super::features::RunScope;
+use super::feature::RunScope;
+use super::feature::part::Parts;
 use super::limits::Limits;
 use super::marker::MarkerWriter;
-use super::part::Parts;
+use super::reply::cleanup::CleanupSyntax;
 use super::runs::Inner;
 use crate::client_grants::Grant;
 use crate::workspace::Workspace;
@@ -134,7 +134,7 @@ impl RunContext {
                 CleanupSyntax::of(&request.code)
             },
             resembles_python: limits.language != Language::Python
-                && super::script_hints::resembles_python(&request.code),
+                && super::reply::script_hints::resembles_python(&request.code),
             could_use_python_template: request.replay_journal.is_none()
                 && (request.target.is_some()
                     || request

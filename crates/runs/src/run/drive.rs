@@ -2,36 +2,25 @@
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use common::fair_semaphore::FairPermit;
-use common::old_engine::EngineCapability;
 use futures::future::BoxFuture;
-use sessions::Scope;
 use sessions::phases::Phase;
 use stored_data::engines::EngineGate;
+use supervisor::{FinishedRun, RunHost as _, RunRequest};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
-use worker_protocol::Language;
 
 use super::admission::{Admitted, RunSlot};
-use super::commands::script::ScriptOutcome;
-use super::connections::RunConnections;
-use super::context::CallMode;
 use super::error::Error;
 use super::limits::Limits;
-use super::local_template::LocalTemplate;
+use super::python::local_template::LocalTemplate;
 use super::record::{ExecutionEnd, ExecutionRecord};
-use super::reply::StoredReply;
+use super::reply::outcome;
 use super::runs::Inner;
 use super::template::TemplateStart;
-use super::{outcome, script_hints, svg};
-use crate::workspace::{Delivery, Workspace};
-use supervisor::{FinishedRun, Outcome, RunHost as _, RunRequest};
-
-/// The first revision of the Python glue whose SQLAlchemy sends the types of parameters.
-const TYPED_SQL_GLUE_REVISION: u32 = 3;
+use crate::workspace::Workspace;
 
 /// The future that runs one execution. It must outlive its caller: if dropped midway, it could leave the record
 /// unfinished.
@@ -92,106 +81,6 @@ impl Drop for FinishGuard {
 }
 
 impl FinishGuard {
-    /// Builds the caller's reply from the worker's outcome. Fails if the worker rejected the request's files. `cpu` is
-    /// the CPU time that the execution has used.
-    pub(super) async fn reply(
-        &self,
-        ended: Outcome,
-        cpu: Duration,
-        limits: &Limits,
-    ) -> Result<StoredReply, Error> {
-        self.reply_with(&self.workspace, ended, cpu, limits).await
-    }
-
-    /// Like [`Self::reply`], for a slice of a durable program, which has its own workspace.
-    pub(super) async fn reply_with(
-        &self,
-        workspace: &Arc<Workspace>,
-        ended: Outcome,
-        cpu: Duration,
-        limits: &Limits,
-    ) -> Result<StoredReply, Error> {
-        let mut delivery = Delivery::default();
-        let mut random_state_packages = Vec::new();
-        let warnings = &self.record.context.warnings;
-        let is_paused = matches!(&ended, Outcome::Done(done) if done.paused.is_some());
-        if let Outcome::Done(done) = &ended {
-            // An older engine has run nothing, and a commit would put the script into the session's history.
-            if limits.language == Language::Bash {
-                ScriptOutcome::of(done)?;
-            }
-            for part in self.record.context.parts.iter() {
-                part.check()?;
-            }
-            // An older engine has run nothing, and a commit would put the code into the session's history.
-            if limits.language == Language::Python && !done.supports_python {
-                return Err(sessions::PythonError::OldEngine.into());
-            }
-            if done.has_loaded_python && self.record.context.could_use_python_template {
-                warnings.add(super::python::slow_start_warning());
-            }
-            if limits.language == Language::Python && done.python_glue_revision == 0 && !is_paused {
-                warnings.add(EngineCapability::PythonFixes.missing().to_owned());
-            }
-            if limits.language == Language::Python
-                && done.python_glue_revision < TYPED_SQL_GLUE_REVISION
-                && let Some(connections) = self.record.context.parts.find::<RunConnections>()
-                && connections.table.has_used_postgres()
-            {
-                warnings.add(EngineCapability::TypedSqlParameters.missing().to_owned());
-            }
-            random_state_packages = sessions::bounded_package_names(&done.random_state_packages);
-            let bytes_max = limits.run.result_bytes_max;
-            let is_in_session = matches!(self.record.context.origin, Some(Scope::Session(_)));
-            delivery = workspace
-                .deliver(done, bytes_max, is_in_session, warnings)
-                .await?;
-            if self.record.context.cleanup.has_using && !done.supports_top_level_using {
-                warnings.add(EngineCapability::TopLevelUsing.missing().to_owned());
-            }
-            if limits.language == Language::Bash
-                && let Some(delivered) = &mut delivery.attachments
-            {
-                let discarded = std::mem::take(&mut Arc::make_mut(delivered).discarded);
-                warnings.extend(super::commands::discarded_warning(&discarded));
-            }
-        }
-        self.record.context.call_log.repeats.end(warnings);
-        let read_clock_or_random = match (&ended, &self.record.context.calls) {
-            (Outcome::Done(done), CallMode::Repeated(_)) => done.read_clock_or_random,
-            _ => None,
-        };
-        let mut reply = outcome::reply(ended, limits, &self.inner.config);
-        reply.read_clock_or_random = read_clock_or_random;
-        script_hints::add_tools_hint(&mut reply, &self.record.context.features_json);
-        if self.record.context.resembles_python {
-            script_hints::add_python_hint(
-                &mut reply,
-                &self.record.context.features_json,
-                self.inner.config.python.is_some(),
-            );
-        }
-        reply.delivered = delivery.attachments;
-        if !is_paused {
-            outcome::report_undelivered(&mut reply, &delivery.undelivered);
-        }
-        reply.random_state_packages = random_state_packages;
-        for part in self.record.context.parts.iter() {
-            part.complete_reply(&mut reply, is_paused);
-        }
-        if is_paused {
-            // The worker does not raise its warnings again in the next slice.
-            warnings.extend(reply.warnings.iter().cloned());
-        } else {
-            self.record.attach_warnings(&mut reply);
-        }
-        if !is_paused && let Some(svg) = svg::source(&reply) {
-            // Boxed because this future is large and rarely needed.
-            Box::pin(self.add_png(&mut reply, svg, cpu, limits)).await;
-        }
-        Ok(reply)
-    }
-
     /// Waits for a run slot and for memory. Returns `None` if the execution is cancelled first.
     pub(super) async fn acquire_slot(&self, admitted: Admitted) -> Option<RunSlot> {
         let run_slot = match admitted {

@@ -8,8 +8,8 @@ use sessions::HeapId;
 use stored_data::quotas::QuotaError;
 
 use super::commands::CommandsError;
-use super::execution_error::NOT_REPEATED;
 use super::id::ExecutionId;
+use super::reply::execution_error::NOT_REPEATED;
 use crate::client_tools::DeclarationError;
 use crate::workspace::Refusal;
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use futures::{Stream, stream};
 
-use super::output::Cursor;
 use super::record::ExecutionRecord;
+use super::transcript::output::Cursor;
 use super::types::Event;
 
 struct Follower {

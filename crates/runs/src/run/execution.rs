@@ -11,9 +11,9 @@ use serde_json::value::RawValue;
 use sessions::phases::Phases;
 use sessions::{Position, Target};
 
-use super::execution_error::ExecutionError;
 use super::id::ExecutionId;
 use super::reply::StoredReply;
+use super::reply::execution_error::ExecutionError;
 use super::types::{ExecutionRequest, Status};
 use crate::workspace::RunAttachments;
 

@@ -8,13 +8,12 @@ use supervisor::{BlockingResult, CallHandler, Outcome, WorkerSender};
 use worker_protocol::{BlockingCall, ConsoleLine, Language};
 
 use super::commands::RunCommands;
+use super::feature::part::RunPart as _;
 use super::limits::Limits;
-use super::outcome;
-use super::output::{Cursor, Output, OutputQuery};
-use super::part::RunPart as _;
 pub use super::program::fuzzing::signal_request;
 use super::program::fuzzing::timeline;
-use super::reply::StoredReply;
+use super::reply::{StoredReply, outcome};
+use super::transcript::output::{Cursor, Output, OutputQuery};
 use crate::workspace::Workspace;
 
 /// Builds the reply and the timeline for a worker's outcome. `is_script` selects a `bash` run.

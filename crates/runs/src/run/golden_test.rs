@@ -6,11 +6,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sessions::SessionId;
 
-use super::execution_error::ExecutionError;
-use super::output::OutputQuery;
 use super::reply::StoredReply;
+use super::reply::execution_error::ExecutionError;
 use super::request_wire::RequestWire;
 use super::routing_state::RoutingState;
+use super::transcript::output::OutputQuery;
 use super::types::{Event, ExecutionRequest, ForwardedRun, ListPage};
 use crate::workspace::{FileInputs, RunFileRequest};
 

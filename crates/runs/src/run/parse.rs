@@ -5,9 +5,9 @@ use supervisor::{FinishedRun, NullHost, Outcome, RunAction, RunRequest};
 use tokio_util::sync::CancellationToken;
 
 use super::admission::Admitted;
-use super::execution_error::ExecutionError;
 use super::limits::Limits;
-use super::outcome;
+use super::reply::execution_error::ExecutionError;
+use super::reply::outcome;
 use super::runs::Runs;
 use super::types::{ExecutionRequest, Language};
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use sessions::phases::Phase;
 use sessions::{AttemptOutcome, EarlierRun, RunOutcome, SessionLock, StatefulRun};
+use supervisor::{RunHost as _, SchedulingClass};
 
 use super::admission::ExpectedRun;
 use super::commit::Commit;
@@ -13,10 +14,9 @@ use super::error::Error;
 use super::limits::Limits;
 use super::program::ProgramStart;
 use super::record::ExecutionEnd;
-use super::reply::{RunInputs, StoredReply};
+use super::reply::{RunInputs, StoredReply, outcome};
 use super::types::Status;
-use super::{engine_move, outcome, program};
-use supervisor::{RunHost as _, SchedulingClass};
+use super::{engine_move, program};
 
 /// A commit that takes longer than this is waiting for a disk or for other nodes, and no longer uses the CPU.
 const COMMIT_SLOT_HOLD_MAX: Duration = Duration::from_millis(5);

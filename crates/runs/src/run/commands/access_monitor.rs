@@ -12,7 +12,7 @@ use common::warnings::Warnings;
 
 use super::process::Process;
 use super::protected_files::ProtectedFiles;
-use crate::run::features::RunScope;
+use crate::run::feature::RunScope;
 use crate::run::reply::StoredReply;
 use crate::run::types::Language;
 

@@ -11,6 +11,7 @@ use egress::{CallJournal, FailureCode, StoredJournal};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use storage::BlobId;
+use supervisor::BlockingResult as Reply;
 use tokio::sync::Notify;
 use worker_protocol::Operation;
 
@@ -19,7 +20,6 @@ use super::packs::pack_id;
 use super::protocol::{CommandFailure, CommandLine, Events, Opened, Request};
 use super::replies::{empty_reply, options_reply, reply_with};
 use crate::workspace::Workspace;
-use supervisor::BlockingResult as Reply;
 
 /// Where in a command's life some events were reported. This is a stored format.
 #[derive(Clone, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 
 use super::protocol::Events;
 use crate::run::reply::StoredReply;
-use crate::run::streams::SeparateStreams;
+use crate::run::transcript::streams::SeparateStreams;
 use crate::run::types::Language;
 use crate::workspace::FileContents;
 

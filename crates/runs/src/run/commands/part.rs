@@ -20,7 +20,7 @@ use super::script::CommandsError;
 use super::wake::WakeCalls;
 use super::warnings::{path_list, server_advice};
 use crate::run::error::Error;
-use crate::run::part::{CallScope, CommitKind, Confirmation, RunPart};
+use crate::run::feature::part::{CallScope, CommitKind, Confirmation, RunPart};
 use crate::run::reply::StoredReply;
 use crate::run::types::Status;
 use crate::workspace::Workspace;

@@ -13,10 +13,10 @@ use super::node::Commands;
 use super::options::{ScriptOptions, ScriptRun};
 use super::part::{Mode, RunCommands};
 use super::script::CommandsError;
-use crate::run::data_link;
 use crate::run::error::Error;
-use crate::run::features::{FeatureProvider, RunFeatures, RunScope};
-use crate::run::part::RunPart;
+use crate::run::feature::part::RunPart;
+use crate::run::feature::{FeatureProvider, RunFeatures, RunScope};
+use crate::run::python::data_link;
 
 /// Provides commands to runs. A node without commands has one too, for replays and to tell code why it has none.
 pub(in crate::run) struct CommandProvider {

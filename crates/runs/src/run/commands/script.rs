@@ -11,9 +11,9 @@ use worker_protocol::{Done, Language};
 
 use super::protocol::CommandFailure;
 use crate::run::error::Error;
-use crate::run::execution_error::ExecutionError;
 use crate::run::limits::Limits;
 use crate::run::reply::StoredReply;
+use crate::run::reply::execution_error::ExecutionError;
 use crate::run::runs::Inner;
 use crate::run::types::{ExecutionRequest, LimitOverrides, Status};
 

@@ -18,8 +18,8 @@ use worker_protocol::{BlockingCall, Operation, Topic};
 
 use self::keeper::{ConnectionKeeper, Holder, Rival};
 use super::error::Error;
-use super::features::{FeatureProvider, RunFeatures, RunScope};
-use super::part::{CallScope, CommitKind, Confirmation, RunPart};
+use super::feature::part::{CallScope, CommitKind, Confirmation, RunPart};
+use super::feature::{FeatureProvider, RunFeatures, RunScope};
 use super::reply::StoredReply;
 use super::types::Status;
 

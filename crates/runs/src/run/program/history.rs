@@ -5,8 +5,8 @@ use sessions::{Error, HeapId, Sessions};
 use worker_protocol::ConsoleLevel;
 
 use super::pending_calls::REPORTED_CALLS_MAX;
-use crate::run::output::{Output, OutputPage, OutputQuery};
 use crate::run::reply::StoredReply;
+use crate::run::transcript::output::{Output, OutputPage, OutputQuery};
 
 /// Maximum number of steps from which output and calls are assembled, counting back from the latest and skipping
 /// steps that have neither. `BYTES_MAX` limits the output in the same way.

@@ -17,9 +17,9 @@ use supervisor::{
 use worker_protocol::{BlockingCall, ConsoleLine, Topic};
 
 use super::pending_calls::PendingCalls;
-use crate::run::output::Output;
-use crate::run::part::CallScope;
+use crate::run::feature::part::CallScope;
 use crate::run::record::ExecutionRecord;
+use crate::run::transcript::output::Output;
 use crate::workspace::Workspace;
 
 /// The host interface of a program for one slice, that is, from one step to the next.

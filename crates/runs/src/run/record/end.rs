@@ -11,8 +11,8 @@ use tracing::Span;
 use super::ExecutionRecord;
 use crate::metrics;
 use crate::run::error::Error;
-use crate::run::outcome;
-use crate::run::reply::StoredReply;
+use crate::run::reply::cleanup::SKIPPED_CLEANUP_WARNING;
+use crate::run::reply::{StoredReply, outcome};
 use crate::run::runs::Inner;
 use crate::run::types::Status;
 
@@ -153,9 +153,7 @@ impl ExecutionRecord {
                 && self.context.cleanup.is_skipped_by(end.reply.status)
                 && !end.reply.is_thrown_cancellation()
             {
-                end.reply
-                    .warnings
-                    .push(crate::run::cleanup::SKIPPED_CLEANUP_WARNING.to_owned());
+                end.reply.warnings.push(SKIPPED_CLEANUP_WARNING.to_owned());
             }
             state.not_run = end.not_run;
             let execution = &mut state.execution;

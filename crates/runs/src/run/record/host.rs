@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use worker_protocol::{BlockingCall, ConsoleLine, Topic};
-
-use super::ExecutionRecord;
-use crate::run::context::CallMode;
-use crate::run::part::CallScope;
 use supervisor::memory_budget::MemoryClaim;
 use supervisor::{
     BlockingResult, CallHandler, RestartCause, RunHost, SchedulingClass, WorkerSender,
 };
+use worker_protocol::{BlockingCall, ConsoleLine, Topic};
+
+use super::ExecutionRecord;
+use crate::run::context::CallMode;
+use crate::run::feature::part::CallScope;
 
 impl RunHost for ExecutionRecord {
     fn report_cpu_time(&self, cpu: Duration) -> SchedulingClass {

@@ -14,6 +14,7 @@ use common::caller::Owner;
 use common::util::clock::now_ms;
 use sessions::HeapId;
 use stored_data::quotas::{MeteredRun, QuotaError};
+use supervisor::RunHost as _;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -25,11 +26,10 @@ use super::error::Error;
 use super::execution::{Execution, RequestSummary};
 use super::id::ExecutionId;
 use super::key::Key;
-use super::outcome;
-use super::output::Output;
 use super::reply::StoredReply;
 use super::slot_holder::SlotHolder;
 use super::transcript::Transcript;
+use super::transcript::output::Output;
 use super::types::Status;
 
 /// One execution on this node, from acceptance until it is evicted from the registry.

@@ -3,11 +3,12 @@
 use std::sync::MutexGuard;
 use std::time::Duration;
 
+use supervisor::RunHost as _;
 use tokio::time::{Instant, timeout_at};
 
 use super::{ExecutionRecord, State};
 use crate::run::execution::Execution;
-use crate::run::output::{Cursor, OutputPage, OutputQuery};
+use crate::run::transcript::output::{Cursor, OutputPage, OutputQuery};
 use crate::run::types::{Event, Status};
 
 /// How long a follower waits for the end of a line before it takes a part. This bounds the rate of such events.

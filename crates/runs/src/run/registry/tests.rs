@@ -7,16 +7,16 @@ use common::config::QuotasConfig;
 use egress::StoredJournal;
 use sessions::phases::{Phase, PhaseTimer};
 use stored_data::quotas::Quotas;
+use supervisor::memory_budget::{ClaimKind, MemoryBudget};
 
 use super::*;
 use crate::run::admission::{Admission, Admitted, ReleasedRunLimits};
 use crate::run::context::{CallMode, RunContext};
 use crate::run::execution::RequestSummary;
 use crate::run::limits::Limits;
-use crate::run::outcome;
 use crate::run::record::Retention;
+use crate::run::reply::outcome;
 use crate::run::types::Status;
-use supervisor::memory_budget::{ClaimKind, MemoryBudget};
 
 const AWAY: ReleasedRunLimits = ReleasedRunLimits {
     runs_max: 0,

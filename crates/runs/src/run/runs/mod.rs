@@ -26,11 +26,11 @@ use super::commands::{CommandProvider, CommandSetup, Commands, CommandsError};
 use super::connections::ConnectionProvider;
 use super::engine_move::SessionMover;
 use super::error::Error;
-use super::features::{FeatureProvider, FeatureProviders};
+use super::feature::{FeatureProvider, FeatureProviders};
 use super::handover::Redirects;
 use super::limits::Limits;
-use super::local_template::LocalTemplates;
-use super::python_progress::PythonProgress;
+use super::python::local_template::LocalTemplates;
+use super::python::progress::PythonProgress;
 use super::registry::Registry;
 use super::types::{ExecutionRequest, Language};
 use crate::client_grants::{ClientGrants, Grant, GrantError};
@@ -266,7 +266,7 @@ impl Runs {
             });
         }
         self.check_client_tools(request)?;
-        super::data_link::check_request(self, request)?;
+        super::python::data_link::check_request(self, request)?;
         match request.language {
             Language::Bash => self.inner.script_limits(request),
             Language::Python => self.inner.python_limits(request),

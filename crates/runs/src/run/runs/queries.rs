@@ -11,7 +11,7 @@ use crate::run::error::Error;
 use crate::run::events;
 use crate::run::execution::Execution;
 use crate::run::id::ExecutionId;
-use crate::run::output::{Cursor, OutputPage, OutputQuery};
+use crate::run::transcript::output::{Cursor, OutputPage, OutputQuery};
 use crate::run::types::{Event, ExecutionList, ListCursor, ListPage, RunStats, Status};
 
 impl Runs {

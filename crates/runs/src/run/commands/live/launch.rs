@@ -7,6 +7,7 @@ use commands::checkout::{ChangedNames, Checkout, Tree};
 use commands::{BeforeConnect, CommandSpec, RunningCommand, SpawnError};
 use egress::{CallContext, CallLogEntry};
 use futures::FutureExt as _;
+use supervisor::BlockingResult as Reply;
 
 use super::{LiveCommands, Reserved, Running};
 use crate::run::commands::journal::JournalPosition;
@@ -15,7 +16,6 @@ use crate::run::commands::packs::with_packs;
 use crate::run::commands::process::Process;
 use crate::run::commands::protocol::{CommandEnd, CommandFailure, CommandLine, Events, Purpose};
 use crate::workspace::Workspace;
-use supervisor::BlockingResult as Reply;
 
 /// Maximum length of a program's name in the call log.
 const LOGGED_NAME_BYTES_MAX: usize = 100;
@@ -185,7 +185,7 @@ impl LiveCommands {
         .await;
         let mut spec = spec.map_err(|error| CommandFailure::new("EIO", &error))?;
         if self.has_data_link {
-            crate::run::data_link::add_to_command(&mut spec, config);
+            crate::run::python::data_link::add_to_command(&mut spec, config);
         }
         self.access().record_start(&spec, &workspace.projects);
         let node_project = self.access().protected_files.take_node_project();

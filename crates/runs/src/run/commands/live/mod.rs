@@ -20,6 +20,7 @@ use common::warnings::Warnings;
 use egress::{CallContext, CallLogEntry};
 use serde_json::json;
 use sessions::SessionId;
+use supervisor::BlockingResult as Reply;
 
 use super::access_monitor::AccessMonitor;
 use super::journal::JournalPosition;
@@ -33,9 +34,8 @@ use super::script::CommandsError;
 use crate::run::admission::{Admission, RunSlot};
 use crate::run::reply::StoredReply;
 use crate::workspace::Workspace;
-use supervisor::BlockingResult as Reply;
 
-pub(in crate::run::commands) struct LiveCommands {
+pub(super) struct LiveCommands {
     pub node: Arc<Commands>,
     pub admission: Arc<Admission>,
     pub memory: supervisor::memory_budget::MemoryBudget,
@@ -58,7 +58,7 @@ pub(in crate::run::commands) struct LiveCommands {
 }
 
 #[derive(Default)]
-pub(in crate::run::commands) struct LiveState {
+pub(super) struct LiveState {
     key: Option<CheckoutKey>,
     /// The command between its `Open` and its `Start`, which the worker sends without a pause.
     reserved: Option<Reserved>,
@@ -285,7 +285,7 @@ impl LiveCommands {
         self.access.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(in crate::run::commands) fn state(&self) -> MutexGuard<'_, LiveState> {
+    pub(super) fn state(&self) -> MutexGuard<'_, LiveState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use commands::checkout::Changes;
 use egress::CallContext;
+use supervisor::BlockingResult as Reply;
 
 use super::{LiveCommands, Running};
 use crate::run::commands::packs::with_packs;
@@ -12,7 +13,6 @@ use crate::run::commands::process::Process;
 use crate::run::commands::protocol::{CommandEnd, CommandFailure, Interest};
 use crate::run::commands::warnings::{omitted_files, server_advice, temporary_files};
 use crate::workspace::Workspace;
-use supervisor::BlockingResult as Reply;
 
 impl LiveCommands {
     pub(super) fn signal(&self, id: u64, signal: i32) -> Result<(), CommandFailure> {

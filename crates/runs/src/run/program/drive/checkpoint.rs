@@ -13,12 +13,11 @@ use worker_protocol::Paused;
 
 use super::{APPROVAL_PAUSE_DELAY, CLIENT_PAUSE_DIVISOR, Program, suspended_end};
 use crate::run::commit::Commit;
-use crate::run::outcome;
 use crate::run::program::pending_calls::PendingCallTable;
 use crate::run::program::step::Step;
 use crate::run::program::timeline::TimelineSegment;
 use crate::run::record::ExecutionEnd;
-use crate::run::reply::StoredReply;
+use crate::run::reply::{StoredReply, outcome};
 use crate::run::runs::Runs;
 use crate::run::types::Status;
 use crate::workspace::Workspace;

@@ -6,11 +6,10 @@ use sessions::{Attempt, AttemptOutcome, Error, Scope};
 
 use super::{Program, UNEXPECTED_REPLAY, set_output};
 use crate::run::commit::Commit;
-use crate::run::outcome;
 use crate::run::program::history::collect_output;
 use crate::run::program::step::Step;
 use crate::run::record::ExecutionEnd;
-use crate::run::reply::{RunInputs, StoredReply};
+use crate::run::reply::{RunInputs, StoredReply, outcome};
 use crate::workspace::Workspace;
 
 impl Program<'_> {

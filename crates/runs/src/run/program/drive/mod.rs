@@ -19,6 +19,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use sessions::{Error, HeapId, RunOutcome, SessionLock, Sessions, StatefulRun};
 use stored_data::internal_error::{BrokenInvariant, RecordKey};
+use supervisor::Outcome;
 use worker_protocol::Language;
 use worker_protocol::SliceSettings;
 
@@ -36,12 +37,10 @@ use crate::run::connections::RunConnections;
 use crate::run::context::CallMode;
 use crate::run::drive::FinishGuard;
 use crate::run::limits::Limits;
-use crate::run::outcome;
-use crate::run::output::Output;
 use crate::run::record::ExecutionEnd;
-use crate::run::reply::{RunInputs, StoredReply};
+use crate::run::reply::{RunInputs, StoredReply, outcome};
+use crate::run::transcript::output::Output;
 use crate::run::types::Status;
-use supervisor::Outcome;
 
 /// The run of a durable program has no idempotency key, so no earlier run can answer for it.
 const UNEXPECTED_REPLAY: BrokenInvariant =

@@ -1,13 +1,13 @@
 //! Delivers frames to a program's code, or queues them between slices, and tracks their effect on its calls.
 
 use common::util::clock::now_ms;
+use supervisor::WorkerSender;
 use worker_protocol::to_worker::Frame;
 use worker_protocol::{Cancel, Pause, TimedFrame, ToWorker};
 
 use super::secrets::Relocation;
 use super::{OPEN_MAX, PendingCallEntry, PendingCallTable};
 use crate::run::program::step::{OpenCall, Stage};
-use supervisor::WorkerSender;
 
 /// Maximum size of the messages included in the frame that starts a slice. The rest are sent afterwards.
 const INITIAL_MESSAGES_BYTES_MAX: usize = 64 << 20;

@@ -6,7 +6,7 @@ use supervisor::RestartCause;
 
 /// The restarts that no warning has reported yet.
 #[derive(Default)]
-pub(super) struct Restarts {
+pub(in crate::run) struct Restarts {
     count: u32,
     /// Set if the node's memory has caused one.
     memory_wait: Option<Duration>,

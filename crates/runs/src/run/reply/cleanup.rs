@@ -1,7 +1,7 @@
 //! Warns of clean-up code that could not run. A killed worker reports nothing and the node parses no code, so this
 //! module searches the text, and the warnings are conditional.
 
-use super::types::Status;
+use crate::run::types::Status;
 
 /// The warning for code that was stopped from outside.
 pub const SKIPPED_CLEANUP_WARNING: &str = "the code was stopped, so any pending `finally` block or `using` disposal was \
@@ -11,7 +11,7 @@ pub const SKIPPED_CLEANUP_WARNING: &str = "the code was stopped, so any pending 
 #[derive(Clone, Copy, Default)]
 pub struct CleanupSyntax {
     has_finally: bool,
-    pub(super) has_using: bool,
+    pub(in crate::run) has_using: bool,
 }
 
 impl CleanupSyntax {

@@ -52,7 +52,7 @@ impl ExecutionError {
         self.code == ErrorCode::Cancelled && self.has_cancellation_name()
     }
 
-    pub(super) fn has_cancellation_name(&self) -> bool {
+    pub(in crate::run) fn has_cancellation_name(&self) -> bool {
         matches!(self.name.as_str(), "AbortError" | "CancelledError")
     }
 

@@ -1,4 +1,10 @@
 //! What an execution shows its caller beside the result: console output, separate streams and warnings.
+//!
+//! * `output`: the console output; `streams`: the same as separate streams; `restarts`: the warning about repeats.
+
+pub(super) mod output;
+mod restarts;
+pub(super) mod streams;
 
 use std::time::Duration;
 
@@ -6,10 +12,10 @@ use common::warnings::Warnings;
 use supervisor::RestartCause;
 use worker_protocol::{ConsoleLevel, ConsoleLine};
 
-use super::output::Output;
+use self::output::Output;
+use self::restarts::Restarts;
+use self::streams::SeparateStreams;
 use super::reply::StoredReply;
-use super::restarts::Restarts;
-use super::streams::SeparateStreams;
 
 /// The transcript of one execution.
 pub(super) struct Transcript {

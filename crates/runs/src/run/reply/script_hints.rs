@@ -5,10 +5,10 @@ use common::hint::{Hint, HintName};
 use common::old_engine::EngineCapability;
 use worker_protocol::ScriptError;
 
-use super::reply::StoredReply;
+use super::StoredReply;
 
 /// Returns a hint if the script error is a common mistake.
-pub(super) fn hint(error: &ScriptError) -> Option<Hint> {
+pub(in crate::run) fn hint(error: &ScriptError) -> Option<Hint> {
     let undefined = error.message.strip_suffix(" is not defined");
     if error.name == "ReferenceError" && undefined.is_some_and(is_type_name) {
         return Some(HintName::RunAsTypeScript.into());
@@ -58,7 +58,7 @@ fn hint_for_all_readers(error: &ScriptError) -> Option<&'static str> {
 }
 
 /// Explains a missing tool global: either the node has no MCP servers, or the session's engine predates them.
-pub(super) fn add_tools_hint(reply: &mut StoredReply, features_json: &str) {
+pub(in crate::run) fn add_tools_hint(reply: &mut StoredReply, features_json: &str) {
     let Some(error) = reply
         .error
         .as_mut()
@@ -84,7 +84,7 @@ pub(super) fn add_tools_hint(reply: &mut StoredReply, features_json: &str) {
 }
 
 /// Whether one of the first lines is typical of Python. Every run is checked, because its code is not retained.
-pub(super) fn resembles_python(code: &str) -> bool {
+pub(in crate::run) fn resembles_python(code: &str) -> bool {
     const SAMPLE_BYTES: usize = 512;
     code[..code.floor_char_boundary(SAMPLE_BYTES)]
         .lines()
@@ -100,7 +100,11 @@ pub(super) fn resembles_python(code: &str) -> bool {
 }
 
 /// Explains the error of code that resembles Python, if it did not parse or used Python's `print`.
-pub(super) fn add_python_hint(reply: &mut StoredReply, features_json: &str, has_python: bool) {
+pub(in crate::run) fn add_python_hint(
+    reply: &mut StoredReply,
+    features_json: &str,
+    has_python: bool,
+) {
     let Some(error) = &mut reply.error else {
         return;
     };

@@ -1,4 +1,15 @@
 //! The reply of a run. In a session it is stored with the commit and replayed to retries.
+//!
+//! * `build`: assembles it; `outcome`: converts the worker's outcome; `execution_error`: its error.
+//! * `script_hints`: hints for common mistakes; `svg`: renders an SVG result as PNG.
+//! * `cleanup`: warnings about `finally` blocks and disposals that could not run.
+
+mod build;
+pub(super) mod cleanup;
+pub(super) mod execution_error;
+pub(super) mod outcome;
+pub(super) mod script_hints;
+mod svg;
 
 use std::sync::Arc;
 
@@ -12,9 +23,9 @@ use sessions::{HeapId, Reply};
 use storage::BlobId;
 use stored_data::internal_error::RecordKey;
 
+use self::execution_error::ExecutionError;
+use self::outcome::is_permanent_error;
 use super::commands::ScriptOptions;
-use super::execution_error::ExecutionError;
-use super::outcome::is_permanent_error;
 use super::types::{ExecutionRequest, LimitOverrides, Status};
 use crate::client_tools::ClientTools;
 use crate::workspace::{FileInputs, RunAttachments};

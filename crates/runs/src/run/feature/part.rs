@@ -13,8 +13,8 @@ use sessions::TaskFence;
 use supervisor::{BlockingResult, CallHandler, WorkerSender};
 use worker_protocol::{BlockingCall, Topic};
 
-use super::error::Error;
-use super::reply::StoredReply;
+use crate::run::error::Error;
+use crate::run::reply::StoredReply;
 use crate::workspace::Workspace;
 
 /// A feature's state in one execution. The methods are in the order of their calls, and do nothing by default.
@@ -96,7 +96,7 @@ pub struct CallScope<'a> {
     /// `None` in a replay.
     pub calls: Option<&'a CallContext>,
     /// Set once a part has answered.
-    pub(super) has_used_part: &'a AtomicBool,
+    pub(in crate::run) has_used_part: &'a AtomicBool,
 }
 
 /// What a commit is for.
@@ -117,7 +117,7 @@ pub struct Confirmation(pub BoxFuture<'static, ()>);
 
 /// The parts of one execution, in the order of their providers.
 #[derive(Default)]
-pub(super) struct Parts(Vec<Arc<dyn RunPart>>);
+pub(in crate::run) struct Parts(Vec<Arc<dyn RunPart>>);
 
 impl From<Vec<Arc<dyn RunPart>>> for Parts {
     fn from(parts: Vec<Arc<dyn RunPart>>) -> Self {

@@ -6,19 +6,19 @@ use std::path::Path;
 use commands::CommandSpec;
 use common::config::{CommandsConfig, Mount};
 
-use super::error::Error;
-use super::runs::Runs;
-use super::types::{ExecutionRequest, Language};
+use crate::run::error::Error;
+use crate::run::runs::Runs;
+use crate::run::types::{ExecutionRequest, Language};
 use crate::workspace::{DATA_DIRECTORY, RunFileRequest};
 
 /// Whether `/mnt/data` is free to lead to the workspace.
-pub(super) fn is_free(mounts: &[Mount]) -> bool {
+pub(in crate::run) fn is_free(mounts: &[Mount]) -> bool {
     let data = Path::new(DATA_DIRECTORY);
     mounts.iter().all(|mount| !data.ends_with(&mount.name))
 }
 
 /// Refuses a path in `/mnt/data` if the code would find another file there.
-pub(super) fn check_request(runs: &Runs, request: &ExecutionRequest) -> Result<(), Error> {
+pub(in crate::run) fn check_request(runs: &Runs, request: &ExecutionRequest) -> Result<(), Error> {
     let files = request.files.as_deref();
     let Some(field) = files.and_then(RunFileRequest::field_with_data_directory) else {
         return Ok(());
@@ -35,7 +35,7 @@ pub(super) fn check_request(runs: &Runs, request: &ExecutionRequest) -> Result<(
 }
 
 /// Adds the link to a command's sandbox, unless something else is at, above or below that path.
-pub(super) fn add_to_command(spec: &mut CommandSpec, config: &CommandsConfig) {
+pub(in crate::run) fn add_to_command(spec: &mut CommandSpec, config: &CommandsConfig) {
     let data = Path::new(DATA_DIRECTORY);
     let guests = spec.extra_mounts.iter().map(|mount| &mount.guest);
     let is_taken = guests

@@ -14,14 +14,13 @@ use supervisor::{OomCause, Outcome};
 use worker_protocol::Language;
 use worker_protocol::{Done, ErrorKind, ScriptError, TimeoutReport};
 
-use super::commands::script;
-use super::commands::script::ScriptOutcome;
-use super::error::Error;
 use super::execution_error::{ExecutionError, NOT_REPEATED};
-use super::limits::Limits;
-use super::reply::{NOT_RUN, StoredReply};
-use super::script_hints;
-use super::types::Status;
+use super::{NOT_RUN, StoredReply, script_hints};
+use crate::run::commands::script;
+use crate::run::commands::script::ScriptOutcome;
+use crate::run::error::Error;
+use crate::run::limits::Limits;
+use crate::run::types::Status;
 use crate::workspace::UndeliveredFile;
 
 /// Maximum size of a message, stack trace or warning. The node does not trust the worker to limit them.
@@ -29,7 +28,7 @@ const MESSAGE_BYTES_MAX: usize = 64 << 10;
 const WARNINGS_MAX: usize = 64;
 
 /// Builds the reply for a run that reached a worker.
-pub(super) fn reply(outcome: Outcome, limits: &Limits, config: &RunConfig) -> StoredReply {
+pub(in crate::run) fn reply(outcome: Outcome, limits: &Limits, config: &RunConfig) -> StoredReply {
     match outcome {
         Outcome::Done(done) if limits.language == Language::Bash => ScriptOutcome::of(&done)
             .map_or_else(
@@ -92,7 +91,7 @@ pub fn is_permanent_error(code: ErrorCode) -> bool {
 }
 
 /// Fails a run whose reply lacks a requested file. A run or script that has failed anyway keeps its own outcome.
-pub(super) fn report_undelivered(reply: &mut StoredReply, files: &[UndeliveredFile]) {
+pub(in crate::run) fn report_undelivered(reply: &mut StoredReply, files: &[UndeliveredFile]) {
     let Some((first, others)) = files.split_first() else {
         return;
     };
@@ -115,7 +114,7 @@ pub(super) fn report_undelivered(reply: &mut StoredReply, files: &[UndeliveredFi
 }
 
 /// The reply for an execution that a caller cancelled.
-pub(super) fn cancelled() -> StoredReply {
+pub(in crate::run) fn cancelled() -> StoredReply {
     failed(
         Status::Cancelled,
         ErrorCode::Cancelled,
@@ -126,7 +125,7 @@ pub(super) fn cancelled() -> StoredReply {
 }
 
 /// The reply for an execution that was stopped by node shutdown.
-pub(super) fn node_stopped() -> StoredReply {
+pub(in crate::run) fn node_stopped() -> StoredReply {
     failed(
         Status::Cancelled,
         ErrorCode::NodeStopped,
@@ -137,7 +136,7 @@ pub(super) fn node_stopped() -> StoredReply {
 }
 
 /// The reply for a task that ends because resuming it could repeat a write.
-pub(super) fn write_in_doubt(message: String) -> StoredReply {
+pub(in crate::run) fn write_in_doubt(message: String) -> StoredReply {
     StoredReply {
         called_out: true,
         ..failed(
@@ -151,7 +150,7 @@ pub(super) fn write_in_doubt(message: String) -> StoredReply {
 }
 
 /// The reply for an execution that was stopped because its owner exceeded an hourly quota.
-pub(super) fn over_quota(error: &QuotaError) -> StoredReply {
+pub(in crate::run) fn over_quota(error: &QuotaError) -> StoredReply {
     failed(
         Status::Cancelled,
         error.code(),
@@ -162,9 +161,9 @@ pub(super) fn over_quota(error: &QuotaError) -> StoredReply {
 }
 
 /// The reply for an execution that did not run or was not committed.
-pub(super) fn not_run(error: &Error) -> StoredReply {
+pub(in crate::run) fn not_run(error: &Error) -> StoredReply {
     let name = match error {
-        Error::CalledOut { .. } => super::reply::NOT_COMMITTED,
+        Error::CalledOut { .. } => super::NOT_COMMITTED,
         Error::FileConflict { .. } => "FileConflict",
         _ => NOT_RUN,
     };
@@ -208,7 +207,7 @@ pub fn with_commit_hint(mut reply: StoredReply, is_committed: bool) -> StoredRep
 }
 
 /// The reply for a run whose changes could not be committed.
-pub(super) fn not_committed(refused: &CommitRefusal, called_out: bool) -> StoredReply {
+pub(in crate::run) fn not_committed(refused: &CommitRefusal, called_out: bool) -> StoredReply {
     let code = refused.code().unwrap_or(ErrorCode::Internal);
     let mut message = refused.to_string();
     if called_out {
@@ -235,7 +234,7 @@ pub(super) fn not_committed(refused: &CommitRefusal, called_out: bool) -> Stored
 }
 
 /// The reply for a run that the node lost track of, which indicates a bug.
-pub(super) fn internal_error() -> StoredReply {
+pub(in crate::run) fn internal_error() -> StoredReply {
     failed(
         Status::Crashed,
         ErrorCode::Internal,

@@ -18,10 +18,10 @@ use supervisor::{BlockingResult, ConsoleLine, RunAction, RunHost, RunRequest, Wo
 use tokio_util::sync::CancellationToken;
 use worker_protocol::{BlockingCall, Topic};
 
-use super::limits::Limits;
-use super::outcome;
-use super::runs::Runs;
-use super::types::Language;
+use crate::run::limits::Limits;
+use crate::run::reply::outcome;
+use crate::run::runs::Runs;
+use crate::run::types::Language;
 use crate::templates::Error;
 use crate::workspace::{PythonSource, Workspace};
 
@@ -73,7 +73,7 @@ impl RunHost for BuildHost<'_> {
     }
 }
 
-pub(super) fn unavailable(error: impl std::error::Error) -> sessions::Error {
+pub(in crate::run) fn unavailable(error: impl std::error::Error) -> sessions::Error {
     let reason = error_chain(&error).into();
     sessions::Error::Unavailable { reason }
 }
@@ -157,7 +157,7 @@ impl Runs {
     }
 
     /// An empty workspace for a run that the node makes for itself.
-    pub(super) fn admin_workspace(&self) -> Arc<Workspace> {
+    pub(in crate::run) fn admin_workspace(&self) -> Arc<Workspace> {
         let owner = Caller::anonymous_admin().owner;
         let projects = self.config().workspace.project_access(&owner, Role::Admin);
         Workspace::new(self.workspaces().clone(), &owner, None, projects)

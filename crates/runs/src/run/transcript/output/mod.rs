@@ -11,7 +11,7 @@ mod page;
 mod segment;
 mod write;
 
-pub(super) use follow::Cursor;
+pub(in crate::run) use follow::Cursor;
 use memchr::memchr_iter;
 pub use page::{OutputPage, OutputQuery};
 use segment::{Entry, Segment};
@@ -23,7 +23,7 @@ const ENTRY_BYTES_MIN: usize = 4;
 
 /// The console output of one execution.
 #[derive(Debug)]
-pub(super) struct Output {
+pub(in crate::run) struct Output {
     bytes_max: usize,
     head: Segment,
     head_is_open: bool,

@@ -10,12 +10,12 @@ use supervisor::session::StateLimits;
 use supervisor::{FinishedRun, RunAction, RunRequest, TemplateWorkers, Workers};
 use tokio_util::sync::CancellationToken;
 
-use super::error::Error;
-use super::limits::default_limits_of;
-use super::python_build::unavailable;
-use super::record::ExecutionRecord;
-use super::runs::Runs;
-use super::types::{ExecutionRequest, Language};
+use super::build::unavailable;
+use crate::run::error::Error;
+use crate::run::limits::default_limits_of;
+use crate::run::record::ExecutionRecord;
+use crate::run::runs::Runs;
+use crate::run::types::{ExecutionRequest, Language};
 use crate::workspace::{SpooledPack, Workspace};
 
 /// The processes of a template, and the packs that its heap can read.
@@ -37,13 +37,13 @@ pub struct LocalTemplates {
 }
 
 impl LocalTemplate {
-    pub(super) fn supply_packs(&self, workspace: &Workspace) {
+    pub(in crate::run) fn supply_packs(&self, workspace: &Workspace) {
         for pack in &self.packs {
             workspace.supply_pack(pack.clone());
         }
     }
 
-    pub(super) async fn run(
+    pub(in crate::run) async fn run(
         &self,
         mut request: RunRequest,
         record: &ExecutionRecord,
@@ -118,7 +118,10 @@ impl Runs {
     }
 
     /// Returns the template that a stateless request starts from. An empty name asks for none.
-    pub(super) fn local_template(&self, request: &ExecutionRequest) -> Option<Arc<LocalTemplate>> {
+    pub(in crate::run) fn local_template(
+        &self,
+        request: &ExecutionRequest,
+    ) -> Option<Arc<LocalTemplate>> {
         if request.language != Language::Python || request.template.is_some() {
             return None;
         }

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use common::caller::Owner;
 
-use super::runs::Runs;
+use crate::run::runs::Runs;
 
 /// The steps in progress, oldest first. Cheap to clone.
 #[derive(Clone, Default)]

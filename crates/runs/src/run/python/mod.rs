@@ -1,4 +1,12 @@
 //! The limits and preconditions of Python runs.
+//!
+//! * `build`: the run that builds their template; `progress`: what they wait for meanwhile.
+//! * `local_template`: the template of a process without sessions; `data_link`: `/mnt/data`.
+
+mod build;
+pub(super) mod data_link;
+pub(super) mod local_template;
+pub(super) mod progress;
 
 use common::config::{Bound, PerLimit, RunConfig};
 use common::util::{json_text, reserved_key};

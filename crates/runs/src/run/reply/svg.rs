@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::util::json_text;
+use supervisor::{Language, NullHost, Outcome, RunAction, RunLimits, RunRequest};
 use worker_protocol::{PICTURE_START_BYTES, picture_type};
 
-use super::admission::Admitted;
-use super::drive::FinishGuard;
-use super::limits::Limits;
-use super::reply::StoredReply;
+use super::StoredReply;
+use crate::run::admission::Admitted;
+use crate::run::drive::FinishGuard;
+use crate::run::limits::Limits;
 use crate::workspace::{Base64, Picture};
-use supervisor::{Language, NullHost, Outcome, RunAction, RunLimits, RunRequest};
 
 const SVG: &str = "image/svg+xml";
 const PNG: &str = "image/png";
@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const REASON_BYTES_MAX: usize = 500;
 
 /// Returns the text of a result that is an SVG image, given as bytes or as a string.
-pub(super) fn source(reply: &StoredReply) -> Option<String> {
+pub(in crate::run) fn source(reply: &StoredReply) -> Option<String> {
     if let Some(picture) = reply
         .delivered
         .as_ref()
@@ -46,7 +46,7 @@ pub(super) fn source(reply: &StoredReply) -> Option<String> {
 
 impl FinishGuard {
     /// Adds the PNG to the reply, or a warning if rendering fails. `run_cpu` is the CPU time that the run has used.
-    pub(super) async fn add_png(
+    pub(in crate::run) async fn add_png(
         &self,
         reply: &mut StoredReply,
         svg: String,

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use worker_protocol::{ConsoleLevel, ConsoleLine};
 
-use super::reply::StoredReply;
+use crate::run::reply::StoredReply;
 use crate::workspace::{FileContents, OutputStreams};
 
 /// The beginning of each stream. The node collects them, so that they survive a timeout, which kills the worker.
-pub(super) struct SeparateStreams {
+pub(in crate::run) struct SeparateStreams {
     pub stdout: CapturedStream,
     pub stderr: CapturedStream,
 }
 
-pub(super) struct CapturedStream {
+pub(in crate::run) struct CapturedStream {
     bytes: Vec<u8>,
     bytes_max: usize,
     is_truncated: bool,

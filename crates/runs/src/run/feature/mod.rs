@@ -2,6 +2,10 @@
 //!
 //! A [`FeatureProvider`] belongs to the node, and decides for every run what that run gets. If the feature has state in
 //! a run, the provider returns a [`RunPart`].
+//!
+//! * `part`: the lifecycle of that state.
+
+pub(super) mod part;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,9 +18,9 @@ use sessions::allowlists::Allowlists;
 use sessions::{Scope, SessionId, SessionLock};
 use worker_protocol::Operation;
 
+use self::part::{Parts, RunPart};
 use super::error::Error;
 use super::limits::Limits;
-use super::part::{Parts, RunPart};
 use super::routing_state::RoutingState;
 use super::runs::{Inner, Runs};
 use super::types::ExecutionRequest;

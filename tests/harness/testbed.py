@@ -135,12 +135,16 @@ class Process:
             return subprocess.Popen(
                 ["setpriv", "--pdeathsig", "KILL", *self.launcher, self.program, *self.flags],
                 cwd=self.directory,
-                env=self.environment,
+                env=self.variables(),
                 stdin=subprocess.DEVNULL,
                 stdout=stdout,
                 stderr=stderr,
                 start_new_session=self.has_own_session,
             )
+
+    def variables(self) -> Environment:
+        """The environment of the next start."""
+        return self.environment
 
     def is_running(self) -> bool:
         return self in _open_processes and self.process.poll() is None

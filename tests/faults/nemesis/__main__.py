@@ -82,9 +82,6 @@ def main() -> None:
     available = list(PRODUCTION_OPERATIONS if arguments["production"] else OPERATIONS)
     if arguments["operations"] is None:
         arguments["operations"] = available
-    if arguments["mixed_with"]:
-        # Releases up to 0.6.0 do not start with a tcp:// entry.
-        arguments["workloads"] = [name for name in arguments["workloads"] if name != "rows"]
     options = Options(**arguments)
     if not options.operator and (options.production or options.once or options.upgrade_from or options.operations != available):
         parser.error("--production, --operations, --once and --upgrade-from need --operator")

@@ -96,12 +96,6 @@ def valid_maintenance_history() -> dict[str, Operation]:
         add(label, "run", start, name=name, **fields)
         add(f"POST of {label}", "post", start + 0.5, name=name, end=start + 0.5)
 
-    add("old members", "window", 0, name="old members", end=29)
-    run_with_post("old stateless run", 10, STATELESS)
-    run_with_post("old stateless retry", 12, STATELESS)
-    add("old drain", "window", 20, name="old drain")
-    run_with_post("discarded run", 20, **lost)
-    run_with_post("retry of the discarded run", 22)
     add("refusal", "run", 30, outcome="refused", code="draining")
     run_with_post("run", 32)
     add("replay", "run", 34, replayed=True)
@@ -116,7 +110,7 @@ def valid_maintenance_history() -> dict[str, Operation]:
     run_with_post("rolled-back run", 70)
     run_with_post("run after the backup", 80)
     run_with_post("repeat after the restore", 84)
-    add("recovery", "recovered", 90, value=89, result=[2, 3, 6, 8])
+    add("recovery", "recovered", 90, value=89, result=[3, 6, 8])
     add("expiry", "keep-alive", 100, value=99, outcome="refused", code="session_not_found")
     add("scheduled backup", "expectation", 110, name="missing backup", value=True)
     add("bucket cut", "window", 120, name="bucket cut", end=131)
@@ -189,9 +183,6 @@ PLANTED_ERRORS: list[tuple[str, str, Json]] = [
     ("repeated POST", "repeatable run", {"value": 99}),
     ("repeated POST", "rollback", {"start": 81}),
     ("repeated POST", "rollback", {"end": 88}),
-    ("repeated POST", "old members", {"end": 9}),
-    ("repeated POST", "old drain", {"node": "n2"}),
-    ("failed request", "old drain", {"node": "n2"}),
     ("failed request", "refusal", {"outcome": "unknown", "code": "no_answer"}),
     ("failed request", "refusal", {"code": "node_stopped"}),
     ("failed request", "replay", {"outcome": "refused", "code": "run_interrupted"}),
@@ -206,11 +197,11 @@ PLANTED_ERRORS: list[tuple[str, str, Json]] = [
     ("wrong reply", "replay", {"result": 4}),
     ("wrong reply", "POST of run", {"value": 99}),
     ("lost session", "recovery", {"result": "heap_damaged"}),
-    ("lost run", "recovery", {"result": [2, 6, 8]}),
-    ("lost run", "recovery", {"result": [2, 3, 6]}),
+    ("lost run", "recovery", {"result": [6, 8]}),
+    ("lost run", "recovery", {"result": [3, 6]}),
     ("lost run", "rollback", {"start": 75}),
-    ("committed twice", "recovery", {"result": [2, 3, 6, 6, 8]}),
-    ("refused but stored", "recovery", {"result": [2, 3, 6, 8, 99]}),
+    ("committed twice", "recovery", {"result": [3, 6, 6, 8]}),
+    ("refused but stored", "recovery", {"result": [3, 6, 8, 99]}),
     ("early expiry", "expiry", {"value": 105}),
     ("missing backup", "scheduled backup", {"value": False}),
 ]

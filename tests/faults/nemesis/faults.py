@@ -134,7 +134,7 @@ class Nemesis:
         elif kind == "wipe":
             # The cluster must replace the voter without an operator.
             with victims[0].killed():
-                shutil.rmtree(victims[0].directory)
+                shutil.rmtree(victims[0].data)
             self.cluster.wait(f"{victims[0]} to replace itself", victims[0].is_ready)
             self.cluster.admin("members", "wait", victims[0].name, avoid=victims[0])
         elif kind in ("drain", "demote"):
@@ -199,7 +199,7 @@ class Nemesis:
         try:
             self.cluster.wait(f"members {kind} {victim}", lambda: self.try_removal(kind, victim))
             victim.kill()
-            shutil.rmtree(victim.directory)
+            shutil.rmtree(victim.data)
             victim.joins = True
         finally:
             victim.kill()

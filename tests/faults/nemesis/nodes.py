@@ -4,18 +4,16 @@ import contextlib
 import json
 import os
 import re
-import shutil
 import signal
 import subprocess
 import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.harness.testbed import ROOT
+from tests.harness.testbed import ROOT, Argument, Environment, Process
 
 from . import network
 from .client import Endpoint
@@ -31,21 +29,23 @@ ONCE_PORT = 9001
 KEYED_PORT = 9002
 
 
-class Node(Endpoint):
+class Node(Endpoint, Process):
+    """A node in its own network namespace. Its `environment` adds to the cluster's."""
+
     role_flags: tuple[str, ...] = ()
-    process: subprocess.Popen[bytes]
+    has_own_session = True
 
     def __init__(self, cluster: "Cluster", number: int) -> None:
-        super().__init__(f"{network.SUBNET}.{number}", HTTP_PORT, cluster.options.timeout_secs)
+        name = f"n{number}"
+        Endpoint.__init__(self, f"{network.SUBNET}.{number}", HTTP_PORT, cluster.options.timeout_secs)
+        Process.__init__(self, cluster.options.program, name=name, directory=cluster.directory / name)
         self.cluster = cluster
-        self.name = f"n{number}"
         self.raft_address = f"{self.address}:{RAFT_PORT}"
-        self.directory = cluster.directory / self.name
-        self.log_path = self.directory.with_suffix(".log")
-        self.program = cluster.options.program
+        self.data = self.directory / "data"
+        self.launcher = network.inside(name)
         if cluster.options.mixed_with and (number + cluster.options.seed) % 2:
             self.program = cluster.options.mixed_with
-        self.environment: dict[str, str] = {}
+        self.environment = {}
         self.joins = False
         self.may_exit = False
         self.is_frozen = False
@@ -56,22 +56,26 @@ class Node(Endpoint):
     def others(self) -> list["Node"]:
         return [node for node in self.cluster.nodes if node is not self]
 
-    def start(self) -> None:
-        cluster = self.cluster
-        command = [*network.inside(self.name), str(self.program), "--config", str(cluster.config_path)]
-        command += ["--node-id", self.name, "--cluster-addr", self.raft_address, "--directory-path", str(self.directory)]
-        command += ["--bind-host", self.address, "--http-port", str(self.port), "--allowed-hosts", self.address]
+    def variables(self) -> Environment:
+        return self.cluster.environment | self.environment | {"NEMESIS_NODE": self.name}
+
+    def cluster_flags(self) -> list[Argument]:
         if self.joins:
-            command += ["--join", ",".join(node.raft_address for node in self.others())]
+            peers = "--join=" + ",".join(node.raft_address for node in self.others())
         else:
-            command += ["--peers", ",".join(f"{node.name}={node.raft_address}" for node in cluster.nodes)]
-        self.process = cluster.launch([*command, *self.role_flags], self.name, self.environment)
+            peers = "--peers=" + ",".join(f"{node.name}={node.raft_address}" for node in self.cluster.nodes)
+        return ["--config", self.cluster.config_path, "--cluster-addr", self.raft_address, peers, *self.role_flags]
+
+    def start(self) -> None:
+        self.flags = ["--node-id", self.name, "--directory-path", self.data, *self.cluster_flags()]
+        self.flags += ["--bind-host", self.address, "--http-port", str(self.port), "--allowed-hosts", self.address]
+        super().start()
+        self.cluster.adopt(self)
         self.may_exit = False
 
     def kill(self) -> None:
         self.may_exit = True
-        self.process.kill()
-        self.process.wait()
+        super().kill()
 
     @contextlib.contextmanager
     def frozen(self) -> Iterator[None]:
@@ -95,8 +99,8 @@ class Node(Endpoint):
         finally:
             self.start()
 
-    def log(self) -> list[str]:
-        return self.log_path.read_text(errors="replace").splitlines()
+    def log_lines(self) -> list[str]:
+        return self.log().splitlines()
 
     def metrics(self) -> dict[str, float]:
         text = self.request("GET", "/metrics", timeout_secs=0.5 * self.cluster.options.time_scale).body.decode()
@@ -104,7 +108,7 @@ class Node(Endpoint):
 
     def is_ready(self) -> bool:
         if self.process.poll() is not None:
-            raise RuntimeError(f"{self} has exited: {self.log()[-3:]}")
+            raise RuntimeError(f"{self} has exited: {self.log_lines()[-3:]}")
         return self.request("GET", "/readyz").status == 200
 
 
@@ -112,7 +116,7 @@ class ComputeNode(Node):
     role_flags = ("--compute",)
 
     def was_removed(self) -> bool:
-        return bool(self.process.poll()) and "start it again" in self.log()[-1]
+        return bool(self.process.poll()) and "start it again" in self.log_lines()[-1]
 
     def restart_if_removed(self) -> None:
         if self.was_removed():
@@ -146,8 +150,7 @@ class Cluster(contextlib.ExitStack):
         self.faults_end = 0.0
         # No client starts before this time.
         self.idle_until = 0.0
-        # The parent-death signal fires when the starting thread ends, so one long-lived thread starts all processes.
-        self.launcher = self.enter_context(ThreadPoolExecutor(1))
+        self.processes: list[Process] = []
         self.environment = {
             **{name: os.environ[name] for name in ("PATH", "RUST_LOG") if name in os.environ},
             "HOME": str(directory),
@@ -204,7 +207,7 @@ class Cluster(contextlib.ExitStack):
         self.tools.mkdir()
         self.config_path.write_text(self.configuration() + self.workload_tables)
         stand_in = str(ROOT / "tests/harness/model_server/standin.py")
-        self.launch([sys.executable, stand_in, "--host", self.model.address, "--port", str(MODEL_PORT), "--no-bodies"], "model")
+        self.launch("model", sys.executable, stand_in, "--host", self.model.address, "--port", str(MODEL_PORT), "--no-bodies")
         for node in self.all_nodes():
             node.start()
         self.wait("the model to start", lambda: self.model.request("GET", "/held").status == 200)
@@ -215,27 +218,23 @@ class Cluster(contextlib.ExitStack):
     def all_nodes(self) -> list[Node]:
         return [*self.nodes, *self.compute_nodes]
 
-    def launch(self, command: list[str], name: str, environment: dict[str, str] | None = None) -> subprocess.Popen[bytes]:
-        def start() -> subprocess.Popen[bytes]:
-            with (self.directory / f"{name}.log").open("ab") as log:
-                return subprocess.Popen(
-                    ["setpriv", "--pdeathsig", "KILL", *command],
-                    stdin=subprocess.DEVNULL,
-                    stdout=log,
-                    stderr=log,
-                    env={**self.environment, **(environment or {}), "NEMESIS_NODE": name},
-                    start_new_session=True,
-                )
+    def adopt(self, process: Process) -> None:
+        """Kills a started process at the end of the run, and saves its log."""
+        if process not in self.processes:
+            self.processes.append(process)
+            self.push(process)
 
-        process = self.launcher.submit(start).result()
-        self.callback(process.wait)
-        self.callback(process.kill)
-        return process
+    def launch(self, name: str, *command: Argument) -> Process:
+        server = Process(*command, name=name, directory=self.directory / name, environment=self.environment)
+        server.has_own_session = True
+        server.start()
+        self.adopt(server)
+        return server
 
     def save_logs(self) -> None:
         if self.options.keep:
-            for log in self.directory.glob("*.log"):
-                shutil.copy(log, self.options.keep)
+            for process in self.processes:
+                (self.options.keep / f"{process.name}.log").write_text(process.log())
 
     def node(self, name: str) -> Node:
         return next(node for node in self.all_nodes() if node.name == name)
@@ -285,5 +284,5 @@ class Cluster(contextlib.ExitStack):
     def crashes(self) -> Iterator[str]:
         for node in self.all_nodes():
             if node.process.poll() is not None and not node.may_exit:
-                yield f"node exited: {node} with status {node.process.returncode}: {node.log()[-2:]}"
-            yield from (f"node panicked: {node}: {line}" for line in node.log() if "panicked" in line)
+                yield f"node exited: {node} with status {node.process.returncode}: {node.log_lines()[-2:]}"
+            yield from (f"node panicked: {node}: {line}" for line in node.log_lines() if "panicked" in line)

@@ -47,7 +47,7 @@ class Scaler:
             node.restart_if_removed()
             node.kill()
             if event == "wipe":
-                shutil.rmtree(node.directory)
+                shutil.rmtree(node.data)
         node.start()
 
     def leave(self) -> None:
@@ -60,7 +60,7 @@ class Scaler:
         node = self.node
         self.cluster.wait(f"{node} to exit", lambda: node.process.poll() is not None)
         if node.process.returncode and not node.was_removed():
-            raise RuntimeError(f"{node} has failed: {node.log()[-3:]}")
+            raise RuntimeError(f"{node} has failed: {node.log_lines()[-3:]}")
         node.may_exit = True
 
     def wait_for_removal(self) -> None:

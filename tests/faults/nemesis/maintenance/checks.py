@@ -3,8 +3,7 @@
 * `run` is one attempt of a keyed run, and `post` a POST that arrived. The name is the session, and the value the run's number.
 * `recovered` has the numbers in a session as its result, or an error. It must include the runs acknowledged before its value.
 * `keep-alive` is a run in a session that may expire no earlier than its value.
-* `window` is a period with weaker guarantees: `crash`, `bucket cut`, `rollback` (from a backup to its restore),
-  `old members` or `old drain`.
+* `window` is a period with weaker guarantees: `crash`, `bucket cut`, or `rollback` (from a backup to its restore).
 * `expectation` is a condition that an operation tested. If its value is false, its name is the anomaly's category.
 """
 
@@ -53,19 +52,13 @@ class Key:
             return None
         if {attempt.repeat for attempt in self.senders(later)} == {"allow"}:
             return "allowed by the caller"
-        for attempt in self.senders(earlier):
-            if earlier.name == STATELESS and self.overlaps("old members", attempt):
-                return "stateless key before the upgrade"
-            if any(window.node == earlier.node for window in self.overlaps("old drain", attempt)):
-                return "drain of the old release"
         return None
 
     def may_fail(self, attempt: Operation) -> bool:
         if attempt.code in BUCKET_CODES and self.overlaps("bucket cut", attempt):
             return True
         if is_unknown(attempt):
-            senders = {post.node for post in self.posts}
-            return bool(self.overlaps("crash", attempt)) or any(window.node in senders for window in self.overlaps("old drain", attempt))
+            return bool(self.overlaps("crash", attempt))
         if attempt.code != INTERRUPTED or attempt.repeat == "allow":
             return False
         # Only the node that executed a stateless run has its result.

@@ -7,7 +7,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.harness.testbed import ROOT
+from tests.harness.testbed import ROOT, Argument
 
 from .. import network
 from ..client import Endpoint
@@ -23,10 +23,8 @@ CLOCK_SOURCE = ROOT / "tests/it/tasks/skewed_clock.c"
 class RecoveryNode(Node):
     """A standalone node without a cluster port, so it can read nothing but its own directory or bucket."""
 
-    def start(self) -> None:
-        command = [*network.inside(self.name), str(self.program), "--node-id", self.name, "--directory-path", str(self.directory)]
-        command += ["--bind-host", self.address, "--http-port", str(self.port), "--allowed-hosts", self.address]
-        self.process = self.cluster.launch([*command, "--runs-ready", "1", "--timeout-secs", "300"], self.name, self.environment)
+    def cluster_flags(self) -> list[Argument]:
+        return ["--runs-ready", "1", "--timeout-secs", "300"]
 
 
 class ManagedCluster(Cluster):
@@ -73,7 +71,7 @@ class ManagedCluster(Cluster):
         self.start_dependencies()
         for node in self.nodes:
             node.program = self.options.upgrade_from or self.options.program
-            node.environment |= {"LD_PRELOAD": library, "SKEW_FILE": str(node.directory.with_suffix(".skew"))}
+            node.environment |= {"LD_PRELOAD": library, "SKEW_FILE": str(node.directory / "skew")}
             self.set_clock(node, 0)
             node.start()
         self.wait_ready()
@@ -96,12 +94,12 @@ class ManagedCluster(Cluster):
         return dict(json.loads(self.wait(f"admin {' '.join(words)}", lambda: self.try_admin(*words, "--json").stdout, 0.5)))
 
     def wait_healthy(self) -> Json:
-        """Returns the first status without a problem and with complete copies. Release 0.4.0 does not report the latter."""
+        """Returns the first status without a problem and with complete copies."""
         status: Json = {}
 
         def is_healthy() -> bool:
             status.update(self.query("status"))
-            return not status["problems"] and bool(status.get("copies_complete", True))
+            return not status["problems"] and bool(status["copies_complete"])
 
         if not poll(is_healthy, self.deadline(), 0.5):
             raise LivenessError(f"status still has the problems {status['problems']}, and copies_complete={status.get('copies_complete')}")
@@ -122,7 +120,7 @@ class ManagedCluster(Cluster):
     def wait_stopped(self, node: Node) -> None:
         self.wait(f"{node} to stop", lambda: node.process.poll() is not None)
         if node.process.returncode:
-            raise RuntimeError(f"{node} stopped with status {node.process.returncode}: {node.log()[-3:]}")
+            raise RuntimeError(f"{node} stopped with status {node.process.returncode}: {node.log_lines()[-3:]}")
 
     def stop(self, node: Node) -> None:
         self.signal_stop(node)
@@ -137,7 +135,7 @@ class ManagedCluster(Cluster):
             members = self.query("members")["members"]
             return any(member["name"] == node.name and member["role"] in ("voter", "follower", "leader") for member in members)
 
-        shutil.rmtree(node.directory)
+        shutil.rmtree(node.data)
         node.start()
         self.wait_in_service(node)
         self.wait(f"{node} to be a voter", is_voter, 0.5)
@@ -159,4 +157,4 @@ def committed_index(status: Json) -> int:
 
 
 def blob_files(node: Node) -> list[Path]:
-    return sorted(node.directory.glob(f"blobs/??/{'?' * 64}"))
+    return sorted(node.data.glob(f"blobs/??/{'?' * 64}"))

@@ -129,14 +129,12 @@ class Operator:
         return [self.load.new_run(session, repeat) for session in (f"held-{len(self.load.runs)}", STATELESS)]
 
     def upgrade(self) -> None:
-        with self.window("old members") as window:
-            window.start = 0
-            for node in self.random.sample(self.cluster.nodes, len(self.cluster.nodes)):
-                time.sleep(2 * LOAD_SECS_BETWEEN_STEPS)
-                announce(f"upgrade {node}")
-                with self.window("old drain", node), self.cluster.maintenance(node):
-                    node.program = self.options.program
-                self.load.resend_old_keys(4)
+        for node in self.random.sample(self.cluster.nodes, len(self.cluster.nodes)):
+            time.sleep(2 * LOAD_SECS_BETWEEN_STEPS)
+            announce(f"upgrade {node}")
+            with self.cluster.maintenance(node):
+                node.program = self.options.program
+            self.load.resend_old_keys(4)
         self.cluster.wait_engines_stored()
 
     def drain(self, node: Node) -> None:
@@ -187,8 +185,8 @@ class Operator:
             self.load.stop()
             for member in cluster.nodes:
                 member.kill()
-        shutil.rmtree(first.directory)
-        restored = cluster.offline_admin("backup", "restore", backup, first.directory, "--node-id", first.name)
+        shutil.rmtree(first.data)
+        restored = cluster.offline_admin("backup", "restore", backup, first.data, "--node-id", first.name)
         if restored.returncode:
             raise RuntimeError(f"cannot restore the backup: {restored.stderr}")
         backup.unlink()

@@ -44,9 +44,9 @@ class Auditor:
             copy.mkdir()
             with voter.frozen():
                 self.cluster.wait(f"{voter} to freeze", voter.is_suspended, 0.01)
-                entries = [str(path) for path in voter.directory.iterdir() if path.name not in ("blobs", "reserve")]
+                entries = [str(path) for path in voter.data.iterdir() if path.name not in ("blobs", "reserve")]
                 network.execute("cp", "--archive", *entries, str(copy))
-                network.execute("cp", "--archive", "--link", str(voter.directory / "blobs"), str(copy))
+                network.execute("cp", "--archive", "--link", str(voter.data / "blobs"), str(copy))
         return bool(self.cluster.query("contents")["blobs"] == blobs)
 
     def wait_for_backup(self, status: Json) -> Path | None:
@@ -78,8 +78,8 @@ class Auditor:
 
     def recover(self, source: str, cutoff: float, *command: str | Path) -> None:
         node = self.cluster.recovery_node
-        shutil.rmtree(node.directory, ignore_errors=True)
-        done = self.cluster.offline_admin(*command, node.directory, "--node-id", node.name)
+        shutil.rmtree(node.data, ignore_errors=True)
+        done = self.cluster.offline_admin(*command, node.data, "--node-id", node.name)
         self.history.append(observation("expectation", "failed recovery", not done.returncode, f"{source}: {done.stderr}{done.stdout}"))
         if done.returncode:
             return

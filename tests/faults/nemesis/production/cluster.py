@@ -67,11 +67,11 @@ class ProductionCluster(ManagedCluster):
         (directory / "nginx.conf").write_text(self.nginx_configuration())
         # Without a master process, no worker can outlive the run. The default user's group does not exist on Debian.
         flags = ["-p", str(directory), "-c", "nginx.conf", "-e", "stderr", "-g", "daemon off; master_process off; user root;"]
-        process = self.launch(["env", "-i", str(conda_program("nginx")), *flags], "nginx")
+        nginx = self.launch("nginx", "env", "-i", conda_program("nginx"), *flags)
         self.balancer = balancer = Endpoint("127.0.0.1", HTTP_PORT, self.options.timeout_secs)
-        self.wait("nginx to start", lambda: process.poll() is not None or balancer.request("GET", "/readyz").status == 200)
-        if process.returncode is not None:
-            raise RuntimeError(f"nginx has exited: {directory.with_suffix('.log').read_text()}")
+        self.wait("nginx to start", lambda: not nginx.is_running() or balancer.request("GET", "/readyz").status == 200)
+        if not nginx.is_running():
+            raise RuntimeError(f"nginx has exited: {nginx.log()}")
 
     def nginx_configuration(self) -> str:
         """Changes only addresses and file paths, so that the run tests the shipped retry rules and timeouts."""

@@ -59,13 +59,13 @@ class ProductionOperator(Operator):
         cutoff = now()
         prefix = f"recovery-{next(self.recoveries)}/"
         cluster.wait("a copy of the bucket", lambda: cluster.bucket.copy_to(prefix))
-        shutil.rmtree(node.directory, ignore_errors=True)
+        shutil.rmtree(node.data, ignore_errors=True)
         node.environment = cluster.bucket_environment(node, prefix)
         node.start()
         try:
             cluster.wait(f"a recovery from {source}", lambda: node.process.poll() is not None or is_ready(node))
             exit_code = node.process.poll()
-            self.expect("failed recovery", exit_code is None, f"{source}: exit code {exit_code}: {node.log()[-1:]}")
+            self.expect("failed recovery", exit_code is None, f"{source}: exit code {exit_code}: {node.log_lines()[-1:]}")
             if exit_code is None:
                 self.auditor.read_sessions(node, source, cutoff)
         finally:

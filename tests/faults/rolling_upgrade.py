@@ -21,10 +21,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import ClassVar
 
-from tests.harness import testbed
+from tests.harness import releases, testbed
 
-FORMATS = testbed.ROOT.parent / "shared" / "formats"
-PREVIOUS_FORMAT = "7"
 PATIENCE_SECS = 90
 LOAD_SECS_PER_PHASE = 4
 OPERATIONS_PER_CLIENT_MAX = 2000
@@ -100,8 +98,7 @@ class Upgrade(contextlib.ExitStack):
         self.tasks, self.programs = [], {}
 
     def start_release(self):
-        released = self.directory / "released"
-        subprocess.run([FORMATS / "released.py", PREVIOUS_FORMAT, "mcp-v8", released], check=True)
+        released = releases.released(releases.PREVIOUS_FORMAT, self.directory)
         self.cluster = self.enter_context(testbed.Cluster(released, "--runs-max=8", self.network_flag, timing=(), node_type=Node))
         self.nodes = self.cluster.nodes
         for node, session in zip(self.nodes, SESSIONS, strict=True):

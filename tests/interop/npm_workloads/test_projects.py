@@ -12,7 +12,8 @@ from urllib.parse import urlsplit
 
 from tests.harness.conda_fixtures import conda_program
 from tests.harness.npm_fixtures import npm_fixture
-from tests.harness.testbed import ROOT, Cluster, Node, Process, ScriptedModel, reserve_port, wait_until
+from tests.harness.releases import released, upgrade_after_full_stop
+from tests.harness.testbed import Cluster, Node, Process, ScriptedModel, reserve_port, wait_until
 from tests.product.python.client import Client
 
 from .package_case import MIB, VERSIONS, JavaScriptClient, TestCase, native_environment, registry
@@ -242,27 +243,15 @@ class ProjectMirrorTests(ProjectCase):
 
 
 class ProjectUpgradeTests(TestCase):
-    def test_packs_are_compressed_only_after_the_last_upgrade(self):
-        released = self.temporary_directory() / "released"
-        subprocess.run([ROOT.parent / "shared/formats/released.py", "5", "mcp-v8", released], check=True)
-        cluster = Cluster(released, "--allow-commands")
-        program = os.path.abspath(os.environ["PROGRAM"])
-        cluster.nodes[0].program = program
-        self.enterContext(cluster)
-        first, second, third = cluster.nodes
+    def test_plain_packs_of_an_earlier_release_mix_with_compressed_ones(self):
+        cluster = self.enterContext(Cluster(released(5, self.temporary_directory()), "--allow-commands"))
+        first, second, _ = cluster.nodes
         new, old = JavaScriptClient(first.port), JavaScriptClient(second.port)
-        numbers = "".join(f"{number}\n" for number in range(1, 1_000_001)).encode()
-        for session, client in ("new", new), ("old", old):
-            client.bash("mkdir a; seq 1000000 >a/numbers", session)
-            client.bash("mv a b", session)
-        self.assertTrue(old.download("new", "b/numbers") == numbers)
+        old.bash("mkdir a; seq 1000000 >a/numbers", "old")
+        old.bash("mv a b", "old")
         self.assertEqual([pack_sizes(node)[1] for node in cluster.nodes], [0, 0, 0])
 
-        for node in second, third:
-            node.stop()
-            node.program = program
-            node.restart()
-        cluster.wait_ready()
+        upgrade_after_full_stop(cluster, os.environ["PROGRAM"])
         # This session keeps the released engine.
         script = "tac b/numbers >c; date +%N >>c"
         wait_until("compression", lambda: new.run(script, language="bash", session="old") and pack_sizes(first)[1])

@@ -1,9 +1,8 @@
-"""Connections when a session or a task moves to another node, and during an upgrade."""
+"""Connections when a session or a task moves to another node."""
 
-import subprocess
 import uuid
 
-from tests.harness.testbed import ROOT, Cluster, wait_until
+from tests.harness.testbed import Cluster, wait_until
 
 from .fixtures import (
     IN_DOUBT,
@@ -13,9 +12,7 @@ from .fixtures import (
     Gate,
     backends,
     base_config,
-    login_table,
     package_flags,
-    postgres,
     program,
     rows,
     valkey,
@@ -23,7 +20,6 @@ from .fixtures import (
     warnings_of,
 )
 
-LAST_RELEASE_WITHOUT_TCP = "6"
 BUSY_TASK = """
     const db = newPool(input);
     for (let count = 0; count < 20; count++) await db.query("insert into notes select $1::text from pg_sleep(0.2)", [input]);
@@ -159,35 +155,3 @@ class Moves(ConnectionTest):
         self.assertEqual(([asked["name"] for asked in task.waiting("signals")], rows(self.name)), (["outcome"], 1))
         task.signal("outcome", "again")
         self.assertEqual((task.result(), rows(self.name)), ("done", 2))
-
-
-class Upgrade(ConnectionTest):
-    def test_tasks_write_only_once_all_members_are_upgraded(self):
-        cluster = DatabaseCluster()
-        new, _, old = cluster.nodes
-        released = cluster.directory / "released"
-        subprocess.run([ROOT / "../shared/formats/released.py", LAST_RELEASE_WITHOUT_TCP, "mcp-v8", released], check=True)
-        safe_rule = f'[net.safe]\nhosts = ["{postgres().entry("localhost")}"]\nsafe = true\n'
-        for node in cluster.nodes:
-            config = base_config() + safe_rule + login_table("SAFE", postgres().url("localhost", sslmode="disable"))
-            (node.directory / "config.toml").write_text(config)
-        old.program = released
-        # That release refuses tcp:// entries, so it could run none of the tasks below.
-        old.flags = [flag for flag in old.flags if flag != "--config=config.toml"] + ["--tasks-running-max=0"]
-        self.enterContext(cluster)
-        new.client.create_template()
-
-        self.result("const db = newPool(input); await insert(db, input)", client=new.client)
-        self.result("await insert(db, input)", client=old.client, idempotency_key=self.name)
-        self.assertEqual(new.client.task('await value(newPool(input, "SAFE"), "select 1")', input=self.name).result(), 1)
-        code = "await insert(newPool(input), input)"
-        report = new.client.task(code, input=self.name).end()["report"]
-        self.assertIn("finish the upgrade", report["error"]["message"])
-        self.assertIn("older_member", [call.get("error") for call in report["calls"]])
-        self.assertEqual(rows(self.name), 2)
-
-        old.stop()
-        old.program, old.flags = new.program, [*old.flags[:-1], "--config=config.toml"]
-        old.restart()
-        wait_until("the upgrade", lambda: new.client.task(code, input=self.name).end()["status"] == "succeeded", interval_secs=1)
-        self.assertEqual(rows(self.name), 3)

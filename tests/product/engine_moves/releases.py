@@ -1,18 +1,12 @@
-"""Old releases, and the operator's commands that move their sessions."""
+"""The operator's commands that move the sessions of old releases."""
 
 import json
 import subprocess
 
-from tests.harness.testbed import ROOT, wait_until
+from tests.harness.testbed import wait_until
 from tests.product.python.fixtures import program
 
 NOTICE = "this session has moved to a new engine"
-
-
-def released(format_number, directory):
-    binary = directory / f"released-{format_number}"
-    subprocess.run([ROOT.parent / "shared/formats/released.py", str(format_number), "mcp-v8", binary], check=True)
-    return binary
 
 
 def engine_of(client, session):

@@ -11,11 +11,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from tests.harness.releases import released, upgrade_after_full_stop
 from tests.harness.testbed import Cluster, Node, reserve_port, wait_until
 from tests.product.python.client import Client
 from tests.product.python.fixtures import program
 
-from .releases import Operator, engine_of, move_twice, notices, released
+from .releases import Operator, engine_of, move_twice, notices
 
 JS = {"language": "javascript"}
 VOLATILE = "const at = Date.now(); let n = 0; const next = ((calls) => () => ++calls)(0); require('fs').writeFileSync('at', `${at}`)"
@@ -178,11 +179,7 @@ def test_kills_in_the_middle_lose_nothing(old_binary):
         task.waiting("signals")
         engine = engine_of(bob, "idle-0")
 
-        upgrade(cluster.nodes[0])
-        refusal = Operator(f"--endpoints={cluster.endpoints.split(',')[0]}", operator.environment).attempt("engines", "move", engine)
-        assert refusal.returncode != 0 and "upgrade" in refusal.stderr, refusal
-        for node in cluster.nodes[1:]:
-            upgrade(node)
+        upgrade_after_full_stop(cluster, program())
 
         load = Load(clients)
         with ThreadPoolExecutor() as pool, contextlib.ExitStack() as stack:

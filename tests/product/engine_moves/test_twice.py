@@ -8,12 +8,13 @@ import pytest
 
 from tests.harness.npm_fixtures import DEFINITIONS, npm_fixture
 from tests.harness.python_runtime import runtime_directory
+from tests.harness.releases import released
 from tests.harness.testbed import ROOT, Node, Process
 from tests.product.connections.fixtures import REGISTRY
 from tests.product.python.client import Client
 
 from .everyday import CASES, EverydaySession
-from .releases import move_twice, notices, released
+from .releases import move_twice, notices
 
 PYTHON_PACKAGES = ["numpy", "pandas", "matplotlib", "scikit-learn", "openpyxl", "beautifulsoup4", "lxml", "sympy", "requests"]
 

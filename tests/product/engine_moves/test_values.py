@@ -10,13 +10,14 @@ import pytest
 
 from tests.harness.npm_fixtures import npm_fixture
 from tests.harness.python_runtime import runtime_directory
+from tests.harness.releases import released
 from tests.harness.testbed import ROOT, Node, Process, wait_until
 from tests.product.connections.fixtures import REGISTRY
 from tests.product.python.client import Client
 from tests.product.python.fixtures import program
 
 from .descriptions import describe_javascript, describe_python
-from .releases import Operator, notices, released
+from .releases import Operator, notices
 
 SESSIONS = tomllib.loads((Path(__file__).parent / "sessions.toml").read_text())
 CASES = [(case, False) for case in SESSIONS] + [(case, True) for case in SESSIONS if not SESSIONS[case].get("is_whole_only")]

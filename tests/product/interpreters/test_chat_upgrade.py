@@ -1,21 +1,18 @@
 """The chats that 0.7.0 stored under the owner of Open WebUI's key."""
 
 import os
-import subprocess
 
-from tests.harness.testbed import ROOT, Cluster, wait_until
+from tests.harness.releases import released
+from tests.harness.testbed import Cluster, wait_until
 
 from .conftest import client_of
 from .test_chat_owners import SECRET, assert_key_cannot_read, run_js, session_path, store_secret
-
-FORMAT_OF_0_7_0 = "7"
 
 
 def test_chats_move_to_their_people_after_a_rolling_upgrade() -> None:
     cluster = Cluster(os.environ["PROGRAM"], "--auth=keys", size=2)
     new, old = cluster.nodes
-    old.program = cluster.directory / "released"
-    subprocess.run([ROOT / "../shared/formats/released.py", FORMAT_OF_0_7_0, "mcp-v8", old.program], check=True)
+    old.program = released(7, cluster.directory)
     with cluster:
         key = cluster.create_key("application")
         api, old_api = client_of(new, key), client_of(old, key)

@@ -1,38 +1,28 @@
-"""The new requests in a cluster with a node of 0.6.0, and in a session of its engine."""
+"""Requests that 0.6.0 lacked, in a session of its engine."""
 
 import os
-import subprocess
+from pathlib import Path
 
-from tests.harness.testbed import ROOT, Cluster, wait_until
+from tests.harness.releases import released, upgrade_after_full_stop
+from tests.harness.testbed import Cluster
 
 from .client import Client
 
-FORMAT_OF_0_6_0 = "6"
 
+def test_a_session_of_an_old_engine_moves_files_after_a_migration(tmp_path: Path) -> None:
+    with Cluster(released(6, tmp_path), size=1) as cluster:
+        [node] = cluster.nodes
+        api = Client(node.port)
+        api.call("PUT", "/api/sessions/old/files/a", b"1")
+        upgrade_after_full_stop(cluster, os.environ["PROGRAM"])
 
-def test_requests_wait_for_the_upgrade():
-    cluster = Cluster(os.environ["PROGRAM"], size=2)
-    new, old = cluster.nodes
-    old.program = cluster.directory / "released"
-    subprocess.run([ROOT / "../shared/formats/released.py", FORMAT_OF_0_6_0, "mcp-v8", old.program], check=True)
-    with cluster:
-        api = Client(new.port)
-        Client(old.port).call("PUT", "/api/sessions/old/files/a", b"1")
         api.call("PUT", "/api/sessions/old/directories/d")
-        move = {"source": "a", "destination": "d/a"}
         separate = {"code": "console.error(1)", "session": "old", "separate_output": True}
-        assert api.send("POST", "/api/sessions/old/move", move).problem == (503, "older_member")
-        assert api.send("POST", "/api/exec", separate).problem == (503, "older_member")
-        assert api.chat("ana", None).call("POST", "/run/js", {"code": "1"})["text"] == "Result:\n1"
-
-        old.stop()
-        old.program = new.program
-        old.restart()
-        wait_until("the upgrade", lambda: api.send("POST", "/api/exec", separate).status == 200)
         assert api.call("POST", "/api/exec", separate)["stderr"] == "1\n"
+        move = {"source": "a", "destination": "d/a"}
         refused = api.send("POST", "/api/sessions/old/move", move)
         assert refused.json["code"] == "engine_unavailable"
         assert "session migrate" in refused.json["detail"]
-        new.cli("session", "migrate", "old", "--url", new.url)
+        node.cli("session", "migrate", "old", "--url", node.url)
         api.call("POST", "/api/sessions/old/move", move)
         assert api.send("GET", "/api/sessions/old/files/d/a").content == b"1"

@@ -7,7 +7,8 @@ import threading
 from pathlib import Path
 from textwrap import indent
 
-from tests.harness.testbed import ROOT, TIMEOUT_SECS, Node, wait_until
+from tests.harness.releases import released
+from tests.harness.testbed import TIMEOUT_SECS, Node, wait_until
 
 from . import fixtures
 from .fixtures import PythonNode, PythonTest, services_config
@@ -268,8 +269,7 @@ class Cancellation(PythonTest):
     def test_heaps_of_an_older_release_have_no_side_effects(self):
         directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
         node = PythonNode(config=services_config(directory), is_prepared=False, directory=directory)
-        subprocess.run([ROOT.parent / "shared/formats/released.py", "7", "mcp-v8", directory / "released"], check=True)
-        with Node(directory / "released", "--python", "--config=config.toml", directory=directory, port=node.port) as old_node:
+        with Node(released(7, directory), "--python", "--config=config.toml", directory=directory, port=node.port) as old_node:
             waiting = self.start(node.client, main_of("await group('a')") + "await main()")
             node.client.result("1", language="javascript", session="old-engine")
             self.assertEqual(old_node.stop(), 0)

@@ -6,11 +6,10 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.harness.python_runtime import RuntimeServer
-from tests.harness.testbed import ROOT, Node, wait_until
+from tests.harness.releases import RELEASED_SCRIPT, released
+from tests.harness.testbed import Node, wait_until
 
 from .fixtures import IS_SOAK, PythonNode, PythonTest, program, services_config, shared_cluster
-
-RELEASED_SCRIPT = ROOT.parent / "shared/formats/released.py"
 
 
 class HeldFiles(dict):
@@ -35,9 +34,7 @@ class NodeTests(PythonTest):
         pool = self.enterContext(ThreadPoolExecutor())
         node = PythonNode("--runs-max=1", source=source, is_prepared=False)
         client = node.client
-        released = node.directory / "released"
-        subprocess.run([RELEASED_SCRIPT, "4", "mcp-v8", released], check=True)
-        with Node(released, directory=node.directory, port=node.port) as old_node:
+        with Node(released(4, node.directory), directory=node.directory, port=node.port) as old_node:
             before = client.run("let n = 1", language="javascript", session="old")
             old_node.wait_until("its engine to be stored", lambda: "stored the engine" in old_node.log())
             self.assertEqual(old_node.stop(), 0)

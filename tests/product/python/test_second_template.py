@@ -7,11 +7,11 @@ import unittest
 from pathlib import Path
 
 from tests.harness.python_runtime import RuntimeServer
+from tests.harness.releases import RELEASED_SCRIPT, released, upgrade_after_full_stop
 from tests.harness.testbed import Cluster, wait_until
 
 from .client import REQUEST_TIMEOUT_SECS, Client
 from .fixtures import PythonNode, cached_templates, program, python_config, unique
-from .test_nodes import RELEASED_SCRIPT
 from .test_setup import publish, template_names
 
 PACKAGES = ["numpy", "sci*", "job*"]
@@ -192,18 +192,13 @@ class ClusterTest(unittest.TestCase):
         source = self.enterContext(RuntimeServer())
         cluster = Cluster(program(), "--python", "--config=../config.toml", environment={"MCP_V8_CLUSTER_SECRET": unique() * 3})
         (cluster.directory / "config.toml").write_text(python_config(PACKAGES, source=source))
-        first, second, old = cluster.nodes
-        old.program = cluster.directory / "released"
-        subprocess.run([RELEASED_SCRIPT, "6", "mcp-v8", old.program], check=True)
+        first, second, third = cluster.nodes
+        first.program = second.program = third.program = released(6, cluster.directory)
         clients = [Client(node.port) for node in cluster.nodes]
         with cluster:
             self.assertEqual([client.result("1 + 2") for client in clients], [3, 3, 3])
-            clients[0].result("import scipy", session="mixed")
-            first.wait_until("the refusal", lambda: "needs an upgrade of this member" in first.log())
-            self.assertTrue(clients[2].result("scipy.__version__", session="mixed"))
-
-            old.program = program()
-            old.restart()
+            upgrade_after_full_stop(cluster, program())
+            self.assertEqual([client.result("1 + 2") for client in clients], [3, 3, 3])
             wait_until("the old template to be deleted", lambda: len(template_names(clients[2])) == 1)
             clients[0].result("import scipy")
             first.wait_until("the build", lambda: BUILDING in first.log())
@@ -215,4 +210,4 @@ class ClusterTest(unittest.TestCase):
             first.restart()
             for client in clients:
                 wait_until("the second template", lambda client=client: client.result(HAS_SECOND, session=unique()))
-            self.assertEqual([first.log().count(BUILDING), second.log().count(BUILDING) + old.log().count(BUILDING)], [1, 1])
+            self.assertEqual([first.log().count(BUILDING), second.log().count(BUILDING) + third.log().count(BUILDING)], [1, 1])

@@ -1,4 +1,4 @@
-"""A rolling upgrade from release 0.5.0, which has an older V8, and the migration of everything on that V8."""
+"""An upgrade from release 0.5.0, which has an older V8, and the migration of everything on that V8."""
 
 import contextlib
 import http.client
@@ -6,12 +6,11 @@ import itertools
 import json
 import subprocess
 import tempfile
-import threading
 import unittest
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.harness.testbed import ROOT, Cluster, wait_until
+from tests.harness.releases import released, upgrade_after_full_stop
+from tests.harness.testbed import Cluster, wait_until
 
 from .client import Client
 from .fixtures import program, python_config
@@ -20,7 +19,6 @@ JS = {"language": "javascript"}
 # V8 15.2 lacks this function.
 IS_NEW_V8 = "'zip' in Iterator"
 COUNTERS = {"js-load": ("javascript", "globalThis.n = (globalThis.n ?? 0) + 1"), "py-load": ("python", "n = globals().get('n', 0) + 1\nn")}
-LOAD_ROUNDS_MAX = 1000
 WRITE_FILES = "const fs = require('fs'); fs.writeFileSync('run', 'text', { mode: 0o755 }); fs.symlinkSync('run', 'link')"
 READ_FILES = "const fs = require('fs'); [fs.readlinkSync('link'), fs.readFileSync('link', 'utf8'), fs.statSync('run').mode & 0o777]"
 
@@ -30,9 +28,8 @@ class V8UpgradeTests(unittest.TestCase):
 
     def setUp(self):
         directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        subprocess.run([ROOT.parent / "shared/formats/released.py", "5", "mcp-v8", directory / "released"], check=True)
         (directory / "config.toml").write_text(python_config([], "timeout-secs = 120"))
-        self.cluster = Cluster(directory / "released", "--python", f"--config={directory}/config.toml")
+        self.cluster = Cluster(released(5, directory), "--python", f"--config={directory}/config.toml")
         self.clients = [Client(node.port) for node in self.cluster.nodes]
         self.client = self.clients[0]
         self.rounds = 0
@@ -72,8 +69,8 @@ class V8UpgradeTests(unittest.TestCase):
         reply = wait_until(f"a run in {session}", attempt, interval_secs=0.2)
         self.assertEqual(reply.get("result"), self.rounds + 1, reply)
 
-    def send_load(self, stop):
-        while self.rounds < LOAD_ROUNDS_MAX and not stop.wait(0.3):
+    def count_on_every_node(self) -> None:
+        for _ in self.clients:
             for session in COUNTERS:
                 self.increment(session)
             self.rounds += 1
@@ -91,29 +88,11 @@ class V8UpgradeTests(unittest.TestCase):
         for task in (self.js_task, self.python_task):
             task.waiting("signals")
 
-    def upgrade_under_load(self):
-        stop = threading.Event()
-        with ThreadPoolExecutor() as pool, contextlib.ExitStack() as stack:
-            stack.callback(stop.set)
-            load = pool.submit(self.send_load, stop)
-
-            def serve_on_every_node():
-                goal = self.rounds + len(self.clients)
-                wait_until("more runs", lambda: self.rounds >= goal or load.done())
-
-            serve_on_every_node()
-            for node in self.cluster.nodes:
-                self.admin_until_ok("drain", node.name)
-                self.assertEqual(node.stop(), 0)
-                node.program = program()
-                node.start()
-                self.admin_until_ok("undrain", node.name)
-                # Old and new nodes elect each other.
-                for leader in (node, self.cluster.nodes[-1]):
-                    self.admin_until_ok("transfer-leader", leader.name)
-                    serve_on_every_node()
-                self.assertEqual(self.old_engine()["usage"]["sessions"]["count"], 6)
-        load.result()
+    def upgrade(self) -> None:
+        self.count_on_every_node()
+        upgrade_after_full_stop(self.cluster, program())
+        self.count_on_every_node()
+        self.assertEqual(self.old_engine()["usage"]["sessions"]["count"], 6)
 
     def sweep(self, engine: str) -> None:
         self.admin_until_ok("engines", "move", engine, "--sweep-percent=100")
@@ -170,7 +149,7 @@ class V8UpgradeTests(unittest.TestCase):
     def test_everything_continues_and_then_leaves_the_old_v8(self):
         with self.cluster:
             self.create_old_data()
-            self.upgrade_under_load()
+            self.upgrade()
             self.check_old_glue()
             engine = self.old_engine()
             self.assertRegex(engine["v8_version"], r"^15\.2\.")

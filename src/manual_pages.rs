@@ -136,6 +136,5 @@ pub const PAGES: &[ManualPage] = pages![
     "tutorials/three-nodes",
     "typescript",
     "upgrading",
-    "upgrading-older",
     "webhooks",
 ];

@@ -142,7 +142,7 @@ def old_releases():
     earlier = set(re.findall(r"^## (\d+\.\d+\.\d+)", (ROOT / "CHANGELOG.md").read_text(), re.M)) - {current}
     if not earlier:
         yield "CHANGELOG.md: no heading names an earlier release"
-    for page in sorted({ROOT / "README.md", *WRITTEN} - set(DOCS.glob("upgrading*.md"))):
+    for page in sorted({ROOT / "README.md", *WRITTEN} - {DOCS / "upgrading.md"}):
         for number, line in enumerate(page.read_text().splitlines(), 1):
             # Match whole numbers, so that an IP address or another project's pre-release does not count.
             for release in sorted(earlier.intersection(re.findall(r"\d+(?:\.\d+)+(?:-alpha|-beta|-rc)?", line))):

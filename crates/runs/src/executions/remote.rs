@@ -117,12 +117,9 @@ impl Remote {
                     .await?
             }
         };
-        let execution = forwarded
-            .execution
-            .ok_or(Error::BrokeOff { node: self.node })?;
         Ok(Execution {
             is_replayed: forwarded.replayed,
-            ..execution
+            ..forwarded.execution
         })
     }
 

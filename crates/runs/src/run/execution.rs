@@ -33,7 +33,7 @@ pub struct Execution {
     pub finished_at_ms: Option<u64>,
     /// Time spent in the worker, in milliseconds.
     pub duration_ms: Option<f64>,
-    /// The time spent in each phase. Older nodes do not report it.
+    /// The time spent in each phase.
     pub phases: Option<Box<Phases>>,
     /// The concurrent execution that took this one's idempotency key, and has the result.
     pub superseded_by: Option<ExecutionId>,
@@ -61,7 +61,7 @@ pub struct RequestSummary {
 }
 
 impl RequestSummary {
-    /// Whether the summary is missing. Nodes of the first release do not send it.
+    /// Whether the summary is missing.
     fn is_unknown(&self) -> bool {
         *self == Self::default()
     }
@@ -78,7 +78,7 @@ impl RequestSummary {
     }
 }
 
-/// The form that is sent between nodes. Nodes of every version can read it.
+/// The form that is sent between nodes. The previous release must be able to read it.
 #[derive(Serialize, Deserialize)]
 struct ExecutionWire {
     id: ExecutionId,

@@ -16,13 +16,12 @@ use crate::workspace::{FileInputs, RunFileRequest};
 
 /// A request without its optional fields.
 const REQUEST: &str = r#"{"code":"1","language":1,"input":{"n":1},"target":{"Session":"s"},"limits":{"timeout_ms":5},"idempotency_key":"k","principal":""}"#;
-const EXECUTED: &str = r#"{"execution":{"id":"e1-1-00000000000000000001","status":"failed","result_text":null,"result_truncated":false,"error":{"code":"script_error","name":"Error","message":"no","stack":null,"line":1,"column":2,"hint":null},"warnings":["w"],"output":"o\n","output_bytes_total":2,"output_truncated":false,"created_at_ms":1,"started_at_ms":2,"finished_at_ms":3,"duration_ms":0.5,"place":null},"replayed":false}"#;
+const EXECUTED: &str = r#"{"id":"e1-1-00000000000000000001","execution":{"id":"e1-1-00000000000000000001","status":"failed","result_text":null,"result_truncated":false,"error":{"code":"script_error","name":"Error","message":"no","stack":null,"line":1,"column":2,"hint":null},"warnings":["w"],"output":"o\n","output_bytes_total":2,"output_truncated":false,"created_at_ms":1,"started_at_ms":2,"finished_at_ms":3,"duration_ms":0.5,"phases":{"routing_ms":0.0,"session_lock_ms":0.0,"queue_ms":1.0,"restore_ms":0.0,"run_ms":0.5,"marker_ms":0.0,"commit_ms":0.0},"place":null,"asked":{"summary":"throw 1","session":null}},"replayed":false}"#;
 const LINE: &str = r#"{"Line":{"seq":1,"level":1,"text":"hi"}}"#;
 const REPLY: &str = r#"{"status":"completed","result":3,"result_text":"3","output":"hi\n","output_bytes":3,"output_truncated":false}"#;
 
 /// A request with optional fields.
 const TASK_REQUEST: &str = r#"{"code":"1","language":1,"target":{"Session":"ana\u0001s"},"limits":{},"allow_net":["a.example"],"replies_of":"HEAP","told":"[]","idempotency_key":null,"only_found":true,"principal":"ci","owner":"ana","task":{"id":"t","fence":7}}"#;
-const SUBMITTED: &str = r#"{"id":"e1-1-00000000000000000001","replayed":true}"#;
 const PAGE: &str = r#"{"after":3,"limit":10,"status":"running","owner":"ana"}"#;
 const QUERY: &str = r#"{"Bytes":{"offset":1,"limit":2}}"#;
 
@@ -78,7 +77,6 @@ fn wire_and_commit_formats_are_stable() {
     assert_round_trips::<Event>(LINE);
     assert_round_trips::<StoredReply>(REPLY);
     assert_request_round_trips(&TASK_REQUEST.replace("HEAP", &"0a".repeat(32)));
-    assert_round_trips::<ForwardedRun>(SUBMITTED);
     assert_round_trips::<ListPage>(PAGE);
     assert_round_trips::<OutputQuery>(QUERY);
 }
@@ -113,7 +111,8 @@ fn a_known_exact_code_overrides_the_code() {
     let journal: ForwardedRun = serde_json::from_str(&newer).expect("an unknown exact_code parses");
     let journal = journal
         .execution
-        .and_then(|execution| execution.reply.error)
+        .reply
+        .error
         .expect("the execution has an error");
     assert_eq!(
         journal.code,

@@ -17,7 +17,7 @@ use super::types::{ExecutionRequest, Language, RunOptions};
 use crate::client_tools::ClientTools;
 use crate::workspace::RunFileRequest;
 
-/// A request and its routing state, as nodes of every version exchange them. The JSON is also hashed for a task's
+/// A request and its routing state, as nodes exchange them. The JSON is also hashed for a task's
 /// idempotency key, so neither the names nor the order of the fields may change.
 #[derive(Serialize, Deserialize)]
 pub struct RequestWire {

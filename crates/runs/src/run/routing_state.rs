@@ -14,7 +14,7 @@ pub struct RoutingState {
     pub is_lookup_only: bool,
     /// The run was already sent to another node, and is not handed over again.
     pub is_handed_over: bool,
-    /// The sender relies on a marker, even if the receiver has not yet seen that all members support them.
+    /// The sender relies on the run committing a marker before its first side effect.
     pub requires_marker: bool,
     /// The execution whose marker this run may replace. The node that runs the code decides this, so it is never sent.
     pub replaces_marker: Option<ExecutionId>,

@@ -190,15 +190,13 @@ impl Status {
     }
 }
 
-/// A node's response to a run that another node forwarded. The first release sends either the id or the execution.
+/// A node's response to a run that another node forwarded.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ForwardedRun {
     /// The execution's id.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub id: Option<ExecutionId>,
+    pub id: ExecutionId,
     /// The execution.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub execution: Option<Execution>,
+    pub execution: Execution,
     /// Whether this is an earlier execution that was found by its idempotency key.
     pub replayed: bool,
 }
@@ -206,9 +204,9 @@ pub struct ForwardedRun {
 impl From<Execution> for ForwardedRun {
     fn from(execution: Execution) -> Self {
         Self {
-            id: Some(execution.id),
+            id: execution.id,
             replayed: execution.is_replayed,
-            execution: Some(execution),
+            execution,
         }
     }
 }

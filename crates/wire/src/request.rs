@@ -1,5 +1,6 @@
 //! The JSON body of a request to run code, and the validation errors shared by all request bodies.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use common::caller::{Caller, MalformedOwner};

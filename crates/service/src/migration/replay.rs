@@ -19,7 +19,7 @@ use runs::run::{self, Execution, ExecutionRequest, Language, StoredReply};
 use sessions::{HeapId, SessionId, Target, language_of};
 use stored_data::proposal::Proposal;
 
-use super::{Obstacle, RunDifference, RunResponse, VolatileRun};
+use super::{Obstacle, RunDifference, VolatileRun};
 
 /// A replay has no side effects, so it is repeated if a busy or leaderless node refuses it.
 const ATTEMPTS_MAX: u32 = 4;

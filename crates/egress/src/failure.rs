@@ -58,8 +58,6 @@ pub enum FailureCode {
     ApprovalRequired,
     /// An approver denied the call, so nothing was sent.
     ApprovalDenied,
-    /// The call needs a feature that a node of an older version lacks, so nothing was sent.
-    OlderMember,
     /// The node could not log in to a database with a secret.
     LoginFailed,
     /// The task is cancelled and the call is not part of its clean-up, so nothing was sent.
@@ -106,7 +104,6 @@ impl FailureCode {
             Self::ToolError => "tool_error",
             Self::ApprovalRequired => "approval_required",
             Self::ApprovalDenied => "approval_denied",
-            Self::OlderMember => "older_member",
             Self::LoginFailed => "login_failed",
             Self::TaskCancelled => "task_cancelled",
         }

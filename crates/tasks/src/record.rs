@@ -330,7 +330,7 @@ pub(super) fn status(record: &TaskRecord) -> Result<TaskStatus, Error> {
         }
         TaskState::Scheduled => TaskStatus::Scheduled,
         TaskState::Queued => TaskStatus::Queued,
-        // Clients of the first release would treat a new status as final, so `Waiting` is reported as `Running`.
+        // Clients' polling loops would take a new status for a final one, so `Waiting` is reported as `Running`.
         TaskState::Running | TaskState::Waiting => TaskStatus::Running,
         TaskState::Succeeded => TaskStatus::Succeeded,
         TaskState::Failed => TaskStatus::Failed,

@@ -346,7 +346,8 @@ async fn a_repeated_decision_waits_for_the_bucket() {
 #[tokio::test]
 async fn a_waiting_program_warns_of_its_suspended_engine() {
     let fixture = ProgramFixture::single_node().await;
-    let id = fixture.start_task("await signal('go')").await;
+    let request = json!({"code": "await signal('go')", "session": "s"});
+    let id = fixture.create(request).await;
     fixture.wait_until_parked(&id).await;
     let listed = fixture.fleet.admin_ok(&["-o", "json", "engines"]).await;
     let listed: Value = serde_json::from_str(&listed).expect("JSON");

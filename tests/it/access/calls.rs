@@ -30,7 +30,7 @@ enum RequiredCredentials {
     Key(Audience, ResourceKind),
 }
 
-const TABLE: [(&str, RequiredCredentials); 66] = [
+const TABLE: [(&str, RequiredCredentials); 64] = [
     (
         "Tags/Put",
         RequiredCredentials::Key(Audience::Users, ResourceKind::Nothing),

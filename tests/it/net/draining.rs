@@ -6,7 +6,6 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::payments::{ASYNC, Payments, STREAM, response, result};
-use crate::cluster::fleet::Fleet;
 use crate::support::wait_until;
 
 /// Longer than the 2 s for which a claim protects a session, and for which a stopping node keeps connections open.

@@ -50,7 +50,7 @@ async fn the_run_of_a_cancelled_task_is_cancelled_and_is_not_repeated() {
         // One execution has parked the program, and the newer one has ended it.
         assert_eq!(runs.len(), 2, "{listed}");
         let run_id = runs[0]["execution_id"].as_str().expect("an id");
-        let path = format!("/api/executions/{run_id}?wait_ms=10000");
+        let path = format!("/api/executions/{run_id}?wait=10");
         let run = fixture.get(&path).await;
         let end = [&run["status"], &run["error"]["code"]];
         assert_eq!(end, [status, code], "{run}");

@@ -299,7 +299,7 @@ fn owner_command_encoding_is_stable() {
             tasks: Some(2),
             stored_bytes: Some(3),
         }),
-        level: LEVEL_MIN,
+        level: 6,
         kind: Some(kind),
         ..proto::Command::default()
     };

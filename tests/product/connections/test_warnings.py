@@ -19,8 +19,8 @@ REPEATED = "earlier attempts had no effect"
 # The objects of the two lists alternate in memory, so a collection that frees one list touches every page of the other.
 INTERLEAVED = "var live = [], dead = []; for (let i = 0; i < 40000; i++) { live.push(Array(40).fill(i)); dead.push(Array(40).fill(i)); } 0"
 TOUCHED_PAGES_MAX = 1024
-# Makes that collection due. Memory that is never written occupies no pages.
-OVERSIZED_COLLECTION = "dead = null; var ballast = new ArrayBuffer(100 << 20);"
+# Makes that collection due, but is too small for V8 to start one by itself.
+OVERSIZED_COLLECTION = "dead = null; var ballast = new ArrayBuffer(30 << 20);"
 
 
 class Kind(NamedTuple):

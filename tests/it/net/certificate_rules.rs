@@ -22,7 +22,7 @@ const CLIENTS: &str = "import https from 'node:https';
     const get = (options) => once(https.get(url, options), 'response').then(([response]) => response.resume());
     const upgrade = { connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-key': 'a', 'sec-websocket-version': '13' };
     const dispatch = (connect) => fetch(url, { dispatcher: { [Symbol('options')]: { connect } } });
-    const outcome = (request) => request.then(() => 'answered', (error) => (error.cause ?? error).message);";
+    const outcome = (request) => request.then(() => 'answered', (error) => (error.code ? error : error.cause).message);";
 
 /// Serves `web` over TLS, and returns the port.
 async fn serve(web: &WebServer, identity: &CertifiedKey<KeyPair>) -> u16 {

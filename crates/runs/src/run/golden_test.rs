@@ -55,7 +55,7 @@ fn routing_state_keeps_its_wire_format() {
 fn renamed_fields_keep_their_stored_names() {
     let stored = serde_json::json!({
         "status": "running",
-        "step": {"told_before": "0a".repeat(32)},
+        "step": {"told_before": "0a".repeat(32), "connection_warnings": ["w"]},
         "given": {"brought": FileInputs::default()},
     });
     let reply = StoredReply::decode(stored.to_string().as_bytes()).expect("the reply parses");
@@ -65,6 +65,7 @@ fn renamed_fields_keep_their_stored_names() {
         written["step"]["told_before"],
         stored["step"]["told_before"]
     );
+    assert_eq!(written["step"]["connection_warnings"][0], "w");
     let files = serde_json::to_value(RunFileRequest::default()).expect("plain data");
     assert!(files["given"].is_object() && files["brought"].is_object());
     assert_round_trips::<SessionId>("[1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16]");

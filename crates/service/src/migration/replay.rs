@@ -121,13 +121,14 @@ impl Findings {
 /// One replay of a run.
 struct ReplayedRun {
     heap: Option<HeapId>,
+    is_committed: bool,
     volatile_cause: Option<String>,
     responses: RunDifference,
 }
 
 impl ReplayedRun {
     fn differs(&self) -> bool {
-        self.heap.is_none() || !self.responses.was.is_reproduced_by(&self.responses.is)
+        !self.is_committed || !self.responses.was.is_reproduced_by(&self.responses.is)
     }
 }
 
@@ -325,6 +326,7 @@ impl<'a> Replayer<'a> {
         self.committed.extend(heap);
         Ok(ReplayedRun {
             heap: heap.or(parent),
+            is_committed: heap.is_some(),
             volatile_cause: volatile_cause(&request.code, execution.reply.read_clock_or_random),
             responses: RunDifference {
                 number: commit.number,

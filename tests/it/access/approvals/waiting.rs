@@ -114,7 +114,7 @@ async fn each_pass_of_a_loop_is_decided_and_announced(scene: &ApprovalScene) {
 async fn other_runs_send_nothing(scene: &ApprovalScene) {
     let before = scene.web.requests().len();
     let code = "await Promise.all(['/pay', '//PAY/', '/%70ay', '/to?/pay'].map(path =>
-        fetch('WEB' + path).catch(error => error.cause.code + error.cause.message.includes('/api/tasks'))))";
+        fetch('WEB' + path).catch(error => error.cause.code + error.cause.message.includes('run the code as a task'))))";
     let reply = scene.author.runs("direct", &scene.code(code)).await;
     assert_eq!(reply["result"], json!(vec!["approval_requiredtrue"; 4]));
     let code = "const socket = new WebSocket('WEB/pay'.replace('http', 'ws'));

@@ -7,6 +7,10 @@ RUN apt-get update \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 
+FROM tools AS outline
+COPY . .
+RUN python3 packaging/outline.py /outline
+
 FROM tools AS build
 ARG TARGETARCH
 RUN architecture=$(echo "${TARGETARCH:-$(uname -m)}" | sed 's/amd64/x86_64/; s/arm64/aarch64/') \
@@ -16,6 +20,9 @@ RUN architecture=$(echo "${TARGETARCH:-$(uname -m)}" | sed 's/amd64/x86_64/; s/a
       && apt-get install -y --no-install-recommends "g++-$(tr _ - </architecture)-linux-gnu" \
       && rustup target add "$architecture-unknown-linux-gnu"; \
     fi
+# The outline changes only with the manifests, so a change of our sources reuses the compiled dependencies.
+COPY --from=outline /outline .
+RUN packaging/build "$(cat /architecture)" --dependencies
 COPY . .
 # The commit that `mcp-v8 --version` prints. The build context has no Git repository, so pass it:
 #   docker build --build-arg BUILD_COMMIT="$(git log -1 --format='%h %cs')" .

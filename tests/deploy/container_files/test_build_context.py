@@ -77,6 +77,39 @@ class BuildInputTests(unittest.TestCase):
         self.assertEqual(messages, [".dockerignore excludes tests/README.md"])
 
 
+def copy_files(files: Iterable[str], directory: Path) -> None:
+    for name in files:
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(ROOT / name, directory / name)
+
+
+class OutlineTests(unittest.TestCase):
+    def setUp(self):
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.sources = self.directory / "src"
+        copy_files(copied_files(stage(DOCKERFILE, "outline"), context_files(DOCKERIGNORE)), self.sources)
+
+    def outline(self, name):
+        output("python3", "packaging/outline.py", self.directory / name, cwd=self.sources)
+        files = (path for path in (self.directory / name).rglob("*") if path.is_file())
+        return {path.relative_to(self.directory / name): path.read_bytes() for path in files}
+
+    def test_only_a_manifest_changes_the_outline(self):
+        before = self.outline("before")
+        for name in "src/main.rs", "crates/runs/src/lib.rs", "worker/src/main.rs", "worker/src/new.rs", "docs/install.md":
+            with (self.sources / name).open("a") as file:
+                file.write("// An edit.\n")
+        self.assertEqual(self.outline("edited"), before)
+        with (self.sources / "worker/Cargo.toml").open("a") as file:
+            file.write("# An edit.\n")
+        self.assertNotEqual(self.outline("configured"), before)
+
+    def test_the_outline_has_the_same_dependencies_and_no_file_that_the_sources_do_not_replace(self):
+        self.assertEqual([name for name in self.outline("outline") if not (self.sources / name).is_file()], [])
+        tree = "cargo", "tree", "--locked", "--package=mcp-v8", "--package=worker", "--edges=no-dev", "--format={lib} {f}"
+        self.assertEqual(output(*tree, cwd=self.directory / "outline"), output(*tree, cwd=self.sources))
+
+
 def package(files: Iterable[str]) -> dict[str, bytes]:
     """Runs the step that collects the licences and the manual in a copy of the files, and returns what the image takes from it."""
     (script,) = (value for keyword, value in BUILD_STAGE if keyword == "RUN" and "packaging/manual" in value)
@@ -84,9 +117,7 @@ def package(files: Iterable[str]) -> dict[str, bytes]:
     sources = [Path(value.split()[1]).relative_to(workdir) for _, value in stage(DOCKERFILE) if value.startswith("--from=build ")]
     sources.remove(Path("mcp-v8"))
     with tempfile.TemporaryDirectory() as directory:
-        for name in files:
-            Path(directory, name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(ROOT / name, Path(directory, name))
+        copy_files(files, Path(directory))
         output("sh", "-c", script.replace("$(cat /architecture)", platform.machine()), cwd=directory)
         products = output("find", *sources, "-type", "f", cwd=directory).splitlines()
         return {name: Path(directory, name).read_bytes() for name in products}

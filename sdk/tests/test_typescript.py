@@ -25,8 +25,9 @@ def test_library(typescript, runtime, node, proxy, dead_url):
     assert "lost responses" in run_tests(typescript, runtime, "client.test.mjs", node, NODE_URL=proxy.url, DEAD_URL=dead_url)
 
 
-def test_code_tool(typescript, node, proxy):
-    assert "a negative reset" in run_tests(typescript, NODE_TEST, "code_tool.test.mjs", node, NODE_URL=proxy.url)
+def test_code_tool(typescript, node):
+    """Bypasses the proxy, because some of these tests send unknown fields on purpose."""
+    assert "a negative reset" in run_tests(typescript, NODE_TEST, "code_tool.test.mjs", node, NODE_URL=node.url)
 
 
 @pytest.mark.parametrize("page", ["docs/libraries.md", "docs/typescript.md"])

@@ -31,9 +31,10 @@ SCHEMA_NAMES = {
 }
 # The fields that both libraries leave out of their types, by schema, and why.
 ARGUMENT = "a parameter of the method, or set by the handle"
+FOR_THE_CLI = "only for the command line, which has its own wording of hints"
 OMITTED = {
     "CreateSessionBody": dict.fromkeys(["name", "from", "from_session_id", "commit"], ARGUMENT),
-    "ErrorBody": {"hint_name": "only for the command line, which has its own wording of hints"},
+    "ErrorBody": {"hint_name": FOR_THE_CLI},
     "ExecutionBody": {"read_clock_or_random": "only in a replay for `session migrate`"},
     "ExecutionRequestBody": {
         **dict.fromkeys(["code", "session", "session_id", "tools"], ARGUMENT),
@@ -41,6 +42,7 @@ OMITTED = {
     },
     "NewAgent": dict.fromkeys(["prompt", "session", "session_id"], ARGUMENT),
     "NewTaskBody": dict.fromkeys(["code", "session", "session_id", "tools"], ARGUMENT),
+    "Problem": {"hint_name": FOR_THE_CLI},
     "PutTemplateBody": {"code": ARGUMENT},
 }
 SOURCE = "".join((ROOT / "sdk/typescript/src" / name).read_text() for name in ("types.ts", "records.ts"))

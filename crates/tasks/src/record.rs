@@ -284,7 +284,7 @@ pub(super) fn as_program(
     );
     let holds_session = options(record)?.holds_session;
     if let Some(step) = super::steps::last_step(record) {
-        request.target = None;
+        let target = request.target.take();
         let allowlists = allowlists(record)?;
         request.program = Some(Box::new(ProgramStart {
             step: Some(step),
@@ -297,6 +297,7 @@ pub(super) fn as_program(
                 .program
                 .as_ref()
                 .and_then(|program| program.session_id[..].try_into().ok()),
+            session_name: target.as_ref().and_then(Target::session).map(str::to_owned),
         }));
     } else if may_begin && request.language != Language::Bash {
         let begins = request.program.get_or_insert_default();

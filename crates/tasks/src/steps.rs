@@ -269,6 +269,7 @@ impl Tasks {
                 stays: false,
                 holds_session: false,
                 session_id: None,
+                session_name: None,
                 allow_net: allowlists.net,
                 allow_tools: allowlists.tools,
             })),

@@ -220,6 +220,9 @@ impl From<Execution> for ExecutionBody {
             .unwrap_or_default();
         let (changed_files, changed_files_omitted) =
             ChangedFileBody::list(&delivered.written, position.session.as_deref());
+        // A task that has taken a step works on a copy of its session, so its position names none.
+        let is_of_task = execution.request.task_id.is_some();
+        let session_of_task = execution.request.session.filter(|_| is_of_task);
         Self {
             changed_files,
             changed_files_omitted,
@@ -228,7 +231,7 @@ impl From<Execution> for ExecutionBody {
             picture: delivered.picture,
             picture_png: delivered.picture_png,
             belongs_to: execution.request.owner.non_admin_name(),
-            session: position.session,
+            session: position.session.or(session_of_task),
             heap: position.heap.map(|heap| heap.to_string()),
             parent: position.parent.map(|heap| heap.to_string()),
             execution_id: execution.id.to_string(),

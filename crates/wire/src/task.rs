@@ -308,7 +308,7 @@ impl From<Task> for TaskBody {
         let session = task
             .session
             .as_deref()
-            .filter(|_| !progress.session_moved_on);
+            .filter(|_| !progress.session_moved_on && task.status != TaskStatus::Cancelled);
         let report = task.report.map(|reply| ReportBody::new(reply, session));
         Self {
             steps: Some(progress.steps).filter(|it| *it > 0),

@@ -45,7 +45,7 @@ fn position(task: &Task) -> Option<Position> {
         session: task
             .session
             .clone()
-            .filter(|_| !task.progress.session_moved_on),
+            .filter(|_| !task.progress.session_moved_on && task.status != TaskStatus::Cancelled),
         heap: Some(task.heap.as_deref()?.parse().ok()?),
         parent: None,
     })

@@ -89,12 +89,9 @@ pub fn final_report(task: &Task) -> StoredReply {
         .error
         .as_ref()
         .is_some_and(|error| error.code == ErrorCode::ScriptError);
-    if has_thrown
-        && task.session.is_some()
-        && task.heap.is_some()
-        && !task.progress.session_moved_on
-    {
-        reply = with_commit_hint(reply, true);
+    if has_thrown && task.session.is_some() && task.heap.is_some() {
+        let is_kept = status != Status::Cancelled && !task.progress.session_moved_on;
+        reply = with_commit_hint(reply, is_kept);
     }
     reply.warnings.extend_from_slice(&task.progress.warnings);
     let unknown_calls = task.progress.under_way.iter();

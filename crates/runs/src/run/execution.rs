@@ -69,6 +69,7 @@ impl RequestSummary {
     /// Summarizes a request.
     pub fn of(request: &ExecutionRequest) -> Self {
         let session = request.target.as_ref().and_then(Target::session);
+        let session = session.or_else(|| request.program.as_ref()?.session_name.as_deref());
         Self {
             summary: summary(&request.code),
             session: session.map(str::to_owned),

@@ -33,6 +33,7 @@ async fn the_run_of_a_cancelled_task_is_cancelled_and_is_not_repeated() {
         (None, "", "cancelled", "cancelled"),
         (Some("s"), "", "cancelled", "cancelled"),
         (None, "null.undo", "failed", "script_error"),
+        (Some("t"), "null.undo", "failed", "script_error"),
     ] {
         let program = format!("try {{ await signal('go') }} finally {{ {cleanup} }}");
         let id = fixture
@@ -55,6 +56,12 @@ async fn the_run_of_a_cancelled_task_is_cancelled_and_is_not_repeated() {
         let end = [&run["status"], &run["error"]["code"]];
         assert_eq!(end, [status, code], "{run}");
         assert!(!run.to_string().contains("`finally`"), "{run}");
+        let named = [&run, runs[0], runs[1]].map(|run| run["session"].as_str());
+        assert_eq!(named, [session; 3], "{listed}");
+        let hint = run["error"]["hint"].as_str().unwrap_or_default();
+        assert!(!hint.contains("before the error is kept"), "{run}");
+        let is_discarded = hint.contains("nothing that this run changed is kept");
+        assert_eq!(is_discarded, session.is_some(), "{run}");
         let path = format!("/api/executions?status={status}");
         let listed = fixture.get(&path).await;
         assert_eq!(listed["executions"][0]["execution_id"], run_id, "{listed}");

@@ -246,6 +246,28 @@ async fn session_adopts_task_state_unless_modified_meanwhile() {
             meanwhile.is_some()
         );
         assert_eq!(scene.exec(session, "n").await, after);
+
+        let id = scene
+            .create(json!({"session": session, "code": "await signal('more'); null.fail"}))
+            .await;
+        scene.wait_until_parked(&id).await;
+        if let Some(code) = meanwhile {
+            scene.exec(session, code).await;
+        }
+        scene.signal(&id, "more", json!(10)).await;
+        scene.wait_until_finished(&id).await;
+        let listed = scene.get("/api/executions").await;
+        let mut runs = listed["executions"].as_array().expect("a list").iter();
+        let last = runs.find(|run| run["task_id"] == id).expect("a run");
+        let run_id = last["execution_id"].as_str().expect("an id");
+        let run = scene
+            .get(&format!("/api/executions/{run_id}?wait=10"))
+            .await;
+        let expected = match meanwhile {
+            Some(_) => "nothing that this run changed is kept",
+            None => "before the error is kept",
+        };
+        assert!(run["error"].to_string().contains(expected), "{run}");
     }
 }
 

@@ -36,6 +36,9 @@ pub struct ProgramStart {
     /// The id of the session in which a resumed program started. The program keeps that session's MCP servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_id: Option<SessionId>,
+    /// The name by which the task targets that session. It is only shown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session_name: Option<String>,
     /// Whether the other runs of the session wait while the program runs or waits for short timers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub holds_session: bool,

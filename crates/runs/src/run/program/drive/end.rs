@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use common::caller::Caller;
 use sessions::{Attempt, AttemptOutcome, Error, Scope};
 
 use super::{Program, UNEXPECTED_REPLAY, set_output};
@@ -78,11 +79,32 @@ impl Program<'_> {
             ..reply.clone()
         };
         match commit.end(attempt, &stored, Some(&self.inbox.task)).await? {
-            AttemptOutcome::Committed(position) => Ok(ExecutionEnd {
-                position: Some(position),
-                ..outcome::with_commit_hint(reply, true).into()
-            }),
+            AttemptOutcome::Committed(position) => {
+                if reply.error.is_some()
+                    && let Some(is_kept) = self.is_state_kept().await
+                {
+                    reply = outcome::with_commit_hint(reply, is_kept);
+                }
+                Ok(ExecutionEnd {
+                    position: Some(position),
+                    ..reply.into()
+                })
+            }
             AttemptOutcome::Replayed(_) => Err(UNEXPECTED_REPLAY.into()),
         }
+    }
+
+    /// Whether the committed final state is kept, if that can be known. After its first step, a program works on a copy
+    /// of its session, and only the commit decides whether the session adopts that copy.
+    async fn is_state_kept(&self) -> Option<bool> {
+        let origin = self.guard.record.context.origin;
+        if !self.settings.resumes || !matches!(origin, Some(Scope::Session(_))) {
+            return Some(true);
+        }
+        let deadline = Caller::anonymous_admin().deadline();
+        let state = self.inbox.cluster.linearizable(deadline).await.ok()?;
+        let task = state.task(&self.inbox.task.id).await.ok()??;
+        let program = task.program?;
+        Some(!program.cancelling && !program.session_moved_on)
     }
 }

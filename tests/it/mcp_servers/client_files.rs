@@ -154,6 +154,7 @@ async fn environment_files_keep_their_values() {
         (" # note", ""),
         (r"'\\host\new dir'", r"\\host\new dir"),
         (r"'C:\dir\'", r"C:\dir\"),
+        (r#""C:\\temp\\new""#, r"C:\temp\new"),
         ("\"it's\n\\\"a\\\"\"", "it's\n\"a\""),
         (r#" "a\t\"b\"\\" # "note""#, "a\t\"b\"\\"),
         (r#"'{"a": 1}'"#, r#"{"a": 1}"#),

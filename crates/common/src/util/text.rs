@@ -18,9 +18,7 @@ const SNIFFED_BYTES: usize = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotText {
     /// Invalid UTF-8, most likely a legacy code page such as Windows-1252.
-    #[error(
-        "byte {position} (0x{byte:02X}, in line {line}) is not UTF-8: save the text as UTF-8 and send it again"
-    )]
+    #[error("byte {position} (0x{byte:02X}, in line {line}) is not UTF-8: save the text as UTF-8")]
     Utf8 {
         /// The first invalid byte.
         byte: u8,
@@ -30,15 +28,20 @@ pub enum NotText {
         line: usize,
     },
     /// The text has the byte order mark of UTF-16, but is cut off or has half of a surrogate pair.
-    #[error(
-        "the text starts as UTF-16 but has an incomplete character: save it as UTF-8 and send it again"
-    )]
+    #[error("the text starts as UTF-16 but has an incomplete character: save it as UTF-8")]
     Utf16,
     /// The start has a NUL character. Such text is often valid UTF-8, and a secret would get another value.
-    #[error(
-        "the text is binary, UTF-32, or UTF-16 without a byte order mark: save it as UTF-8 and send it again"
-    )]
+    #[error("the text is binary, UTF-32, or UTF-16 without a byte order mark: save it as UTF-8")]
     Binary,
+    /// A file starts as UTF-8, but has a NUL character later.
+    #[error(
+        "line {line} has a NUL character, as when PowerShell's >> appends UTF-16 to UTF-8: write the lines from there \
+         on again, and save the file as UTF-8"
+    )]
+    Mixed {
+        /// The 1-based line number of the first NUL character.
+        line: usize,
+    },
 }
 
 /// Decodes text and removes its byte order mark.
@@ -72,14 +75,21 @@ pub fn decode_owned(bytes: Vec<u8>) -> Result<String, NotText> {
     }
 }
 
-/// Reads to the end, and decodes the bytes as [`decode`] does.
+/// Reads settings or a secret to the end, and decodes the bytes as [`decode`] does. Unlike code, they have no NUL.
 ///
 /// # Errors
 /// Reading fails, or the bytes are neither valid UTF-8 nor valid UTF-16.
 pub fn read(mut reader: impl io::Read) -> io::Result<String> {
     let mut bytes = Vec::new();
     reader.read_to_end(&mut bytes)?;
-    decode_owned(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    let is_utf8 = Encoding::for_bom(&bytes).is_none_or(|(encoding, _)| encoding == UTF_8);
+    let text = match bytes.iter().position(|byte| *byte == 0) {
+        Some(position) if is_utf8 && position >= SNIFFED_BYTES => Err(NotText::Mixed {
+            line: line_at(&bytes, position),
+        }),
+        _ => decode_owned(bytes),
+    };
+    text.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
 /// Like [`read`], for a file.
@@ -91,12 +101,16 @@ pub fn read_file(path: &Path) -> io::Result<String> {
 }
 
 fn not_utf8(bytes: &[u8], position: usize) -> NotText {
-    let before = bytes.get(..position).unwrap_or_default();
     NotText::Utf8 {
         byte: bytes.get(position).copied().unwrap_or_default(),
         position,
-        line: 1 + before.iter().filter(|byte| **byte == b'\n').count(),
+        line: line_at(bytes, position),
     }
+}
+
+fn line_at(bytes: &[u8], position: usize) -> usize {
+    let before = bytes.iter().take(position);
+    1 + before.filter(|byte| **byte == b'\n').count()
 }
 
 #[cfg(test)]
@@ -119,6 +133,7 @@ mod tests {
             in_utf16(&marked, u16::to_be_bytes),
         ] {
             assert_eq!(decode(&bytes).as_deref(), Ok(TEXT));
+            assert_eq!(read(&bytes[..]).unwrap(), TEXT);
             assert_eq!(decode_owned(bytes).as_deref(), Ok(TEXT));
         }
         assert_eq!(decode(b"").as_deref(), Ok(""));
@@ -130,11 +145,20 @@ mod tests {
         let error = decode(b"let a;\nlet s = 'Gr\xFC\xDFe'").unwrap_err();
         assert_eq!(
             error.to_string(),
-            "byte 18 (0xFC, in line 2) is not UTF-8: save the text as UTF-8 and send it again"
+            "byte 18 (0xFC, in line 2) is not UTF-8: save the text as UTF-8"
         );
         let half = in_utf16("\u{FEFF}ab", u16::to_le_bytes);
         assert_eq!(decode(&half[..5]), Err(NotText::Utf16));
         assert_eq!(decode(b"\xFF\xFEa\0\0\xD8b\0"), Err(NotText::Utf16));
+    }
+
+    #[test]
+    fn names_utf16_that_was_appended_to_a_file() {
+        for appended in ["b = 2", "\u{FEFF}b = 2", "ü = 2"] {
+            let bytes = [b"a = 1\n".to_vec(), in_utf16(appended, u16::to_le_bytes)].concat();
+            let error = read(&bytes[..]).unwrap_err().to_string();
+            assert_eq!(error, NotText::Mixed { line: 2 }.to_string());
+        }
     }
 
     #[test]

@@ -45,8 +45,8 @@ fn parse(text: &str) -> Result<Vec<(String, Template)>, (usize, &'static str)> {
             true => Ok((pair.key, Template::literal(&value))),
             false => Err((
                 pair.line,
-                "has a value that can be read in more than one way: put it in double quotes on one line, and \
-                 write \\\\ for a backslash, \\\" for a quote and \\n for a line break",
+                "has a value that can be read in more than one way: put it in single quotes; if it has any already, \
+                 use double quotes on one line, and write \\\\ for a backslash, \\\" for a quote and \\n for a line break",
             )),
         }
     });
@@ -72,15 +72,25 @@ fn is_unambiguous(text: &str, value: &str) -> bool {
         ("'", value),
         ("\"", value),
         ("\"", escaped.as_str()),
-        ("\"", one_line.as_str()),
     ];
-    forms.into_iter().any(|(quote, form)| {
+    let with_escapes = (!has_windows_path(&one_line)).then_some(("\"", one_line.as_str()));
+    forms.into_iter().chain(with_escapes).any(|(quote, form)| {
         let rest = [quote, form, quote]
             .into_iter()
             .try_fold(written, |rest, part| rest.strip_prefix(part));
         let rest_of_line = rest.and_then(|rest| rest.split('\n').next());
         rest_of_line
             .is_some_and(|rest| matches!(rest.trim_start().chars().next(), None | Some('#')))
+    })
+}
+
+/// Whether a value is a Windows path, or a list or option with one. Its `\n`, `\r` and `\t` are not meant as escapes.
+fn has_windows_path(written: &str) -> bool {
+    written.split([';', '=']).any(|part| match part.as_bytes() {
+        [drive, b':', b'\\', ..] if drive.is_ascii_alphabetic() => true,
+        [b'\\' | b'.' | b'~', b'\\', ..] | [b'.', b'.', b'\\', ..] => true,
+        [b'%', ..] => part.contains(r"%\"),
+        _ => false,
     })
 }
 
@@ -101,6 +111,12 @@ mod tests {
             (r"A=\\hunter2", ambiguous),
             (r#"A="hunter2\$""#, ambiguous),
             (r#"A="C:\hunter2\new""#, ambiguous),
+            (r#"A="C:\temp\new_hunter2""#, "put it in single quotes"),
+            (r#"A="C:\\hunter2\new""#, ambiguous),
+            (r#"A="hunter2;D:\tools""#, ambiguous),
+            (r#"A="\\hunter2\reports""#, ambiguous),
+            (r#"A="..\test_hunter2""#, ambiguous),
+            (r#"A="%hunter2%\tools""#, ambiguous),
             (r"A='hunter2\'s'", ambiguous),
             (r#"A="{"hunter2": 1}""#, ambiguous),
             ("A=\"hunter2\"#note", ambiguous),
@@ -108,6 +124,7 @@ mod tests {
             ("A=\"hunter2\nB=\"b\"", ambiguous),
             ("A='hunter2", "not closed"),
             ("hunter2", "NAME=value"),
+            ("A\0=\0hunter2", "UTF-16"),
             ("my-hunter2=a", "`env`"),
             ("A=\u{A0}'hunter2'", "U+00A0"),
             ("export\u{A0}A=hunter2", "U+00A0"),

@@ -77,12 +77,14 @@ async fn settings_stop_the_node_as_flags_variables_and_keys() {
         std::fs::write(&file, format!("{key} = 1")).expect("the file is written");
         for (name, output) in [
             (&flag, run(program().arg(&flag).arg("1")).await),
-            (&flag, run(program().arg("--config").arg(&file)).await),
             (&variable, run(program().env(&variable, "1")).await),
         ] {
             assert_eq!(output.code, Some(2), "{name}: {}", output.err);
             assert_advice(&output.err, name, replacement);
         }
+        let output = run(program().arg("--config").arg(&file)).await;
+        assert_eq!(output.code, Some(2), "{key}: {}", output.err);
+        assert_advice(&output.err, key, &replacement.replace("--", "`"));
     }
 }
 

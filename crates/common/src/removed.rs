@@ -5,7 +5,7 @@
 #[derive(Clone, Copy)]
 enum Kind {
     /// As a flag, its variable and its key in the configuration file.
-    Setting,
+    Setting { key_advice: &'static str },
     /// As the variable of a flag that still exists.
     Variable,
     /// In the bodies, queries and tool calls that accept the given field.
@@ -18,27 +18,37 @@ const USE_CURSOR: &str = "pass the previous page's `next_cursor` as `cursor`";
 const REMOVED: &[(&str, Kind, &str)] = &[
     (
         "heap-store",
-        Kind::Setting,
+        Kind::Setting {
+            key_advice: "replace the value `none` with `stateless = true`, and remove any other value",
+        },
         "replace the value `none` with --stateless or MCP_V8_STATELESS=true, and remove any other value",
     ),
     (
         "heap-dir",
-        Kind::Setting,
+        Kind::Setting {
+            key_advice: "set `directory-path` to the same directory instead",
+        },
         "set --directory-path or MCP_V8_DIRECTORY_PATH to the same directory instead",
     ),
     (
         "heap-memory-max",
-        Kind::Setting,
+        Kind::Setting {
+            key_advice: "use `heap-mb`",
+        },
         "use --heap-mb or MCP_V8_HEAP_MB",
     ),
     (
         "execution-timeout",
-        Kind::Setting,
+        Kind::Setting {
+            key_advice: "use `timeout-secs`",
+        },
         "use --timeout-secs or MCP_V8_TIMEOUT_SECS",
     ),
     (
         "max-concurrent-executions",
-        Kind::Setting,
+        Kind::Setting {
+            key_advice: "use `runs-max`",
+        },
         "use --runs-max or MCP_V8_RUNS_MAX",
     ),
     (
@@ -77,7 +87,18 @@ impl RemovedName {
     /// Looks up a flag, given without its leading dashes.
     pub fn flag(flag: &str) -> Option<Self> {
         Self::find(&format!("--{flag}"), |removed, kind| {
-            removed == flag && matches!(kind, Kind::Setting)
+            removed == flag && matches!(kind, Kind::Setting { .. })
+        })
+    }
+
+    /// Looks up a key of the configuration file.
+    pub fn key(key: &str) -> Option<Self> {
+        REMOVED.iter().find_map(|&(removed, kind, _)| match kind {
+            Kind::Setting { key_advice } if removed == key => Some(Self {
+                name: key.to_owned(),
+                advice: key_advice,
+            }),
+            _ => None,
         })
     }
 
@@ -86,7 +107,7 @@ impl RemovedName {
         let suffix = name.strip_prefix("MCP_V8_")?;
         Self::find(name, |removed, kind| {
             removed.to_uppercase().replace('-', "_") == suffix
-                && matches!(kind, Kind::Setting | Kind::Variable)
+                && matches!(kind, Kind::Setting { .. } | Kind::Variable)
         })
     }
 

@@ -6,6 +6,7 @@
 use std::path::Path;
 
 use crate::config::{Error, mcp_js_advice};
+use crate::removed::RemovedName;
 
 /// Minimum Jaro-Winkler similarity between an unknown key and a suggestion.
 const SIMILARITY_MIN: f64 = 0.8;
@@ -18,11 +19,14 @@ const LISTED_KEYS_MAX: usize = 24;
 pub(in crate::config) fn error(path: &Path, text: &str, source: &toml::de::Error) -> Option<Error> {
     let (key, advice) = key_and_advice(source.message())?;
     let before = text.get(..source.span()?.start)?;
+    let name = normalize(key);
     Some(Error::UnknownKey {
         path: path.to_owned(),
         line: 1 + before.matches('\n').count(),
         key: key.to_owned(),
-        advice: mcp_js_advice(&normalize(key))
+        advice: RemovedName::key(&name)
+            .map(|removed| removed.to_string())
+            .or_else(|| mcp_js_advice(&name))
             .or(advice)
             .unwrap_or_else(|| "use the name of a flag without its leading dashes".to_owned()),
     })

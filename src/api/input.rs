@@ -248,6 +248,18 @@ pub fn take_parameter(request: &mut Request, name: &str) -> Result<Option<String
     Ok(Some(value))
 }
 
+/// Refuses the query of a route that has no parameters of its own.
+pub fn refuse_query(uri: &Uri) -> Result<(), Problem> {
+    let query = uri.query().unwrap_or_default();
+    match url::form_urlencoded::parse(query.as_bytes()).next() {
+        Some((name, _)) => Err(Problem::invalid(
+            &name,
+            format!("this route has no query parameter `{name}`: remove it from the URL"),
+        )),
+        None => Ok(()),
+    }
+}
+
 /// Parses a URI's query parameters.
 pub fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
     let read = Query::<Lenient<T>>::try_from_uri(uri);

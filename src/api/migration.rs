@@ -2,6 +2,7 @@
 
 use axum::Json;
 use axum::extract::{Path, State};
+use axum::http::Uri;
 use common::caller::Caller;
 use serde::Deserialize;
 use service::Services;
@@ -11,7 +12,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Problem;
-use super::input::JsonBody;
+use super::input::{self, JsonBody};
 use super::openapi::problems;
 
 problems! {
@@ -52,8 +53,10 @@ pub async fn migrate(
     State(state): State<Services>,
     caller: Caller,
     Path(name): Path<String>,
+    uri: Uri,
     JsonBody(body): JsonBody<MigrateSessionBody>,
 ) -> Result<Json<MigrationReport>, Problem> {
+    input::refuse_query(&uri).map_err(|problem| problem.hint("send `force` in the JSON body"))?;
     let migrator = state.migrator();
     Ok(Json(migrator.migrate(&caller, &name, body.force).await?))
 }

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use commands::Sandbox;
 use common::caller::Caller;
 use common::config::{Config, RunOptions};
+use common::error_code::ErrorCode;
 use common::hint::{Hint, HintName, Reader};
 use egress::Egress;
 use futures::StreamExt as _;
@@ -296,7 +297,12 @@ pub(super) fn report_refusal(reply: &http_client::Reply) -> anyhow::Result<Exit>
     let problem = problem(reply)?;
     let detail = Reader::Person.detail(&problem.detail, problem.field.as_deref());
     eprintln!("mcp-v8: {detail} ({})", problem.code);
-    if let Some(hint) = problem.hint {
+    // The node's hint is for those who write a path themselves.
+    if problem.code == ErrorCode::NotFound.as_str() {
+        eprintln!(
+            "the node is too old for this command, or the URL has a wrong path: pass the --url of an upgraded node"
+        );
+    } else if let Some(hint) = problem.hint {
         eprintln!(
             "{}",
             Reader::Person.hint(&Hint::new(hint, problem.hint_name))

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use service::migration::{MigrationReport, VolatileRun};
 
 use super::exec::report_refusal;
+use super::plural::count;
 use super::session::{parse, path};
 use super::{Exit, http_client, terminal};
 
@@ -53,7 +54,7 @@ fn print(report: &MigrationReport) -> anyhow::Result<()> {
     let certain = report.differing_runs + report.changed_values.len();
     let findings = match (certain, report.volatile_runs.len()) {
         (0, possible @ 1..) => format!("{possible} of which may store other values"),
-        _ => format!("{certain} differences"),
+        _ => count(certain as u64, "difference"),
     };
     let outcome = match (report.migrated, report.runs) {
         (true, _) => "was migrated to the new engine",
@@ -62,8 +63,9 @@ fn print(report: &MigrationReport) -> anyhow::Result<()> {
     };
     writeln!(
         out,
-        "{:?} {outcome}: {} runs, {findings}",
-        report.session, report.runs
+        "{:?} {outcome}: {}, {findings}",
+        report.session,
+        count(report.runs as u64, "run")
     )?;
     Ok(())
 }

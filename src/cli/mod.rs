@@ -30,6 +30,7 @@ mod lists;
 mod local_args;
 mod migrate;
 mod package_args;
+mod plural;
 mod progress;
 mod project;
 mod python_status;

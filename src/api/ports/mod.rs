@@ -11,7 +11,6 @@ use common::audit::AuditNote;
 use common::caller::Caller;
 use hyper::upgrade::OnUpgrade;
 use runs::ports::Connection;
-use serde::Deserialize;
 use service::Services;
 use service::access::{AuthenticatedCaller, OnExpiry};
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
@@ -38,11 +37,6 @@ pub fn routes() -> OpenApiRouter<Services> {
         .routes(routes!(connect))
 }
 
-/// These routes have no query parameters of their own.
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct EmptyQuery {}
-
 /// List a session's background processes.
 ///
 /// Lists the processes that `keep_processes` has left running, with the TCP ports on which they listen.
@@ -60,7 +54,7 @@ pub async fn processes(
     Path(name): Path<String>,
     uri: Uri,
 ) -> Result<Json<ProcessListBody>, Problem> {
-    let EmptyQuery {} = input::query(&uri)?;
+    input::refuse_query(&uri)?;
     let processes = state.ports.processes(&caller, &name).await?;
     Ok(Json(ProcessListBody { processes }))
 }
@@ -88,7 +82,7 @@ pub async fn connect(
     Path((name, port)): Path<(String, String)>,
     mut request: Request,
 ) -> Result<Response, Problem> {
-    let EmptyQuery {} = input::query(request.uri())?;
+    input::refuse_query(request.uri())?;
     let port = parse_port(&port)?;
     AuditNote::update_current(|entry| entry.target.port = Some(port));
     let (upgrade, accept_key) = parse_handshake(&mut request)?;

@@ -16,6 +16,7 @@ use super::engine_usage::EngineUsage;
 use super::error::AdminError;
 use super::print::{columns, print};
 use crate::cli::Exit;
+use crate::cli::plural::count;
 
 #[derive(Serialize)]
 struct Engines {
@@ -259,33 +260,41 @@ pub async fn retire(
     // `--force` overrides all obstacles at once, so the refusal lists them all.
     let mut obstacles = Vec::new();
     if let Some(used) = used.clone().find(|it| it.programs > 0) {
-        let (programs, some) = (used.programs, used.program_ids.join(", "));
+        let (programs, some) = (
+            count(used.programs, "waiting task"),
+            used.program_ids.join(", "),
+        );
         obstacles.push(format!(
-            "{programs} tasks are waiting in engine {engine} and would fail ({some}): let them finish, or use \
-             --force"
+            "{programs} in engine {engine} would fail ({some}): let each finish, or use --force"
         ));
     }
     let programs: u64 = used.clone().map(|engine| engine.programs).sum();
     let usage = EngineUsage::fetch(connection.channels(), engine).await;
     let unstarted = usage.map_or(0, |usage| usage.tasks.count.saturating_sub(programs));
     if unstarted > 0 {
+        let tasks = match unstarted {
+            1 => "task or schedule",
+            _ => "tasks or schedules",
+        };
         obstacles.push(format!(
-            "{unstarted} tasks or schedules start in engine {engine} and would fail: `mcp-v8 admin status` lists \
-             them; cancel them, or use --force"
+            "{unstarted} {tasks} would fail to start in engine {engine}: cancel each that `mcp-v8 admin status` \
+             lists, or use --force"
         ));
     }
     let templates: u64 = used.clone().map(|it| it.templates).sum();
     if templates > 0 {
+        let templates = count(templates, "template");
         obstacles.push(format!(
-            "{templates} templates use engine {engine} and would become unusable: rebuild or delete them, or use --force"
+            "{templates} in engine {engine} would become unusable: rebuild or delete each, or use --force"
         ));
     }
     let sessions: u64 = used.clone().map(|engine| engine.sessions).sum();
     if sessions > 0 {
         let names = session_list(used.flat_map(|engine| &engine.session_names), sessions);
+        let sessions = count(sessions, "session");
         obstacles.push(format!(
-            "{sessions} sessions use engine {engine} and would become unusable{names}: run `mcp-v8 admin engines \
-             move {engine} --carry-values`, delete them, or use --force"
+            "{sessions} in engine {engine} would become unusable{names}: run `mcp-v8 admin engines \
+             move {engine} --carry-values`, delete each, or use --force"
         ));
     }
     if !obstacles.is_empty() && !force {

@@ -4,7 +4,8 @@ use std::io::{self, Write};
 
 use agents::{AppliedChanges, RefreshedWorkspace};
 
-use super::text::{count, printable};
+use super::text::printable;
+use crate::cli::plural::count;
 
 /// Directories that tools recreate, so that nobody misses their files.
 const CACHE_DIRECTORIES: [&str; 8] = [

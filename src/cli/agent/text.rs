@@ -9,6 +9,8 @@ use agents::{
 };
 use common::util::shorten;
 
+use crate::cli::plural::count;
+
 const RESULT_LINES_MAX: usize = 6;
 const LINE_CHARS_MAX: usize = 160;
 /// A tool result is never longer than this, so it cannot repeat more of the live output.
@@ -290,10 +292,6 @@ impl<W: Write> Transcript<W> {
             None => Ok(()),
         }
     }
-}
-
-pub fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 fn usage(agent: &Agent) -> String {

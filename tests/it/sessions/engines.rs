@@ -263,6 +263,23 @@ async fn forced_migration_names_a_stored_random_value() {
                 .contains("2 runs, 1 of which may store other values"),
         "{ended:?}"
     );
+
+    run(&node, "one", "1").await;
+    let migrate = async |path: &str| {
+        let arguments = ["session", "--url", &node.url(path), "migrate", "one"];
+        run_program(program().args(arguments).arg("--force")).await
+    };
+    let ended = migrate("").await;
+    assert!(ended.out.contains("1 run, 0 differences"), "{ended:?}");
+    // Under another path, the route is missing as in an older node.
+    let ended = migrate("/api/sessions/old").await;
+    assert!(
+        ended.err.contains("--url of an upgraded node") && !ended.err.contains("%2F"),
+        "{ended:?}"
+    );
+    let (status, problem) = post(&node, "/api/sessions/s/migrate?force=true", json!({})).await;
+    assert_eq!(status, StatusCode::BAD_REQUEST, "{problem}");
+    assert_eq!(problem["field"], "force");
 }
 
 #[tokio::test]

@@ -166,7 +166,7 @@ async fn tasks_use_a_template_and_it_survives_a_backup_and_an_upgrade() {
         &["engines", "retire", template["engine"].as_str().unwrap()],
     )
     .await;
-    assert!(log.contains("2 templates use engine"), "{log}");
+    assert!(log.contains("2 templates in engine"), "{log}");
     let rebuilt = client
         .succeeds("POST /api/templates/data/rebuild", Value::Null)
         .await;

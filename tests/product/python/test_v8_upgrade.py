@@ -133,7 +133,7 @@ class V8UpgradeTests(unittest.TestCase):
         self.cli("session", "cp", "waiting:", "new:")
         self.cli("session", "rename", "new", "waiting", "--replace")
         self.assertIn(self.schedule.id, self.admin("status").stdout)
-        self.assertIn("1 tasks or schedules", self.admin("engines", "retire", engine).stderr)
+        self.assertIn("1 task or schedule would", self.admin("engines", "retire", engine).stderr)
         self.cli("task", "cancel", self.schedule.id)
         self.assert_remaining()
 

@@ -70,7 +70,10 @@ async fn programs_resume_in_their_engine_and_block_its_retirement() {
     let retire = ["engines", "retire", engine["id"].as_str().expect("an id")];
     let refused = scene.fleet.admin(&retire).await;
     assert!(
-        refused.code == Some(1) && refused.err.contains(&format!("{} tasks", task_count())),
+        refused.code == Some(1)
+            && refused
+                .err
+                .contains(&format!("{} waiting task", task_count())),
         "{refused:?}"
     );
     for id in &ids {

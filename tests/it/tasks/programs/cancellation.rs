@@ -329,7 +329,7 @@ async fn an_older_heap_has_no_side_effects_after_its_cancellation() {
     fixture.fleet.start(0).await;
 
     let warnings = cancel(&fixture, &id).await["warnings"].to_string();
-    for part in ["were not sent: POST", "old-pay", "old-undo", "0.7.0"] {
+    for part in ["were not sent: POST", "old-pay", "old-undo", "older engine"] {
         assert!(warnings.contains(part), "{warnings}");
     }
     assert!(fixture.bank.performed_operations().is_empty());

@@ -237,18 +237,18 @@ async fn a_stopped_call_returns_its_output() {
         let result = api.texts(&agent, "tool_result").await.pop().unwrap();
         assert!(result.starts_with(start), "{result}");
     };
-    let has_printed = async || api.get(&agent).await["output"]["text"] == "begun\n";
+    let has_printed = async |text: &str| api.get(&agent).await["output"]["text"] == text;
 
     read_until(
         &mut follow(&api, &agent, "0").await,
-        r#""offset":0,"text":"begun\n""#,
+        r#""offset":0,"text":"begun\n"#,
     )
     .await;
     interrupt("command").await;
     assert_result("begun\n...\nInterrupted by the user").await;
 
     api.send(&agent, "hang").await;
-    wait_until("the output", &has_printed).await;
+    wait_until("the output", async || has_printed("begun\n...").await).await;
     api.json(&format!("POST {agent}/cancel"), Value::Null).await;
     api.send(&agent, "Continue.").await;
     assert_result("begun\n").await;
@@ -268,7 +268,7 @@ async fn a_stopped_call_returns_its_output() {
     assert_result("begun\nInterrupted by the user").await;
 
     api.send(&agent, "doze").await;
-    wait_until("the output", &has_printed).await;
+    wait_until("the output", async || has_printed("begun\n").await).await;
     interrupt("code").await;
     assert_result("begun\nInterrupted by the user").await;
 

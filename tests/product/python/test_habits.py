@@ -129,7 +129,8 @@ class Scripts(HabitTest):
 
     def test_only_an_inherited_hash_seed_is_accepted(self):
         self.assertEqual(self.result("python('-c', '1', env={'PYTHONHASHSEED': '0'})"), [0, "", ""])
-        refused = "try:\n    python('-c', '1', env={'PYTHONHASHSEED': '1'})\nexcept NotImplementedError as error:\n    why = str(error)\nwhy"
+        seeded = "python('-c', '1', env={'PYTHONHASHSEED': '1'})"
+        refused = f"try:\n    {seeded}\nexcept NotImplementedError as error:\n    why = str(error)\nwhy"
         self.assertIn("always 0", self.result(refused))
         self.assertEqual(self.result("import os; os.environ['PYTHONHASHSEED'] = '42'; python('-c', '1')"), [0, "", ""])
 

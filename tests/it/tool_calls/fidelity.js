@@ -78,7 +78,7 @@ await check("values that JSON lacks", async () => {
   ]) {
     await assert.rejects(tools.stdio.echo({ other }), { name: "TypeError", message: /"other" is .* JSON cannot hold/ }, String(other));
   }
-  await assert.rejects(tools.stdio.echo({ "\ud83d": 1, "\ud83e": 2 }), /same name/);
+  await assert.rejects(tools.stdio.echo({ "\ud83d": 1, "\ud83e": 2 }), /differs from another only in lone surrogates/);
 });
 await check("malformed tools", async () => {
   for (const name of ["echo", "null_schema", "no_schema", "wrong_types", "cut", "deep"]) {

@@ -43,6 +43,8 @@ pub(crate) struct Assignments {
     pub next_ms: Option<u64>,
     /// Whether the owner whose task is being assigned has waited long enough for an extra slot.
     may_use_extra_slot: bool,
+    /// The live nodes without a recent report, as after an election. Each soon reports, or is declared down.
+    unreported: Vec<NodeIncarnation>,
 }
 
 /// A node that tasks can be assigned to.
@@ -214,7 +216,7 @@ impl Assignments {
     ) -> Result<(), StoreError> {
         // With one node, the record does not affect placement, so skip reading it.
         let has_servers = takers.iter().any(|taker| names_server(&taker.capabilities));
-        let record = match takers.len() <= 1 && !has_servers {
+        let record = match takers.len() + self.unreported.len() <= 1 && !has_servers {
             true => None,
             false => state.task(&waiting.id).await?,
         };
@@ -225,7 +227,11 @@ impl Assignments {
         });
         let architecture = state.task_architecture(&task).await?;
         let give_up_ms = waiting.run_at_ms.saturating_add(SERVER_NODE_WAIT_MS);
-        let placement = resume_placement(&task, architecture, takers, now_ms < give_up_ms);
+        let previous = (task.owner_node, task.owner_incarnation);
+        let placement = match self.unreported.contains(&previous) && has_state_on_node(&task) {
+            true => Placement::There(previous),
+            false => resume_placement(&task, architecture, takers, now_ms < give_up_ms),
+        };
         if placement != Placement::Kept && now_ms < give_up_ms {
             self.note_next_due(give_up_ms);
         }
@@ -273,6 +279,10 @@ impl Assignments {
             Placement::There(_) => None,
             _ => able.map(|it| it.shortfall(task, architecture)).min(),
         };
+        // A program would continue without a secret that a node which has not reported yet may have.
+        if !self.unreported.is_empty() && least.is_some_and(|least| least.secrets > 0) {
+            return;
+        }
         let fits = |taker: &&mut CandidateNode| {
             self.has_slot(taker, &task.owner)
                 && taker.accepts(placement)
@@ -301,24 +311,28 @@ fn names_server(capabilities: &[String]) -> bool {
     capabilities.iter().any(|name| name.starts_with("mcp:"))
 }
 
-/// A program returns to its previous node if the MCP servers there may hold its state or that of its session, or if
-/// a connection there has input for it or may owe it an answer.
-fn resume_placement(
-    task: &TaskRecord,
-    architecture: Option<Architecture>,
-    takers: &[CandidateNode],
-    may_wait: bool,
-) -> Placement {
+/// Whether the MCP servers of a program's previous node may hold its state or that of its session, or a connection
+/// there has input for it or may owe it an answer.
+fn has_state_on_node(task: &TaskRecord) -> bool {
     let uses_servers =
         names_server(&task.requires) || (!task.session.is_empty() && names_server(&task.prefers));
     let needs_connections = task.program.as_ref().is_some_and(|program| {
         let mut under_way = program.under_way.iter();
         program.woken_fence == task.fence || under_way.any(|call| call.call == CONNECTIONS_CALL)
     });
+    uses_servers || needs_connections
+}
+
+/// A program returns to its previous node if it has state there.
+fn resume_placement(
+    task: &TaskRecord,
+    architecture: Option<Architecture>,
+    takers: &[CandidateNode],
+    may_wait: bool,
+) -> Placement {
+    let has_state = has_state_on_node(task);
     let previous = (task.owner_node, task.owner_incarnation);
-    let able = takers
-        .iter()
-        .filter(|taker| (uses_servers || needs_connections) && taker.is_able());
+    let able = takers.iter().filter(|taker| has_state && taker.is_able());
     match able.min_by_key(|taker| (taker.shortfall(task, architecture), taker.life != previous)) {
         Some(best) if best.life == previous && (may_wait || best.has_free_slot()) => {
             Placement::There(previous)
@@ -352,6 +366,13 @@ fn candidate_nodes(
     };
     let live = nodes.iter().filter(|node| node.alive && !node.draining);
     live.filter_map(taker).collect()
+}
+
+fn unreported_nodes(nodes: &[NodeRecord], reported: &[CandidateNode]) -> Vec<NodeIncarnation> {
+    let live = nodes.iter().filter(|node| node.alive && !node.draining);
+    live.map(|node| (node.id, node.incarnation))
+        .filter(|life| !reported.iter().any(|taker| taker.life == *life))
+        .collect()
 }
 
 /// Builds the command that fires a cron task. If several scheduled times have passed, only the last one creates a task,

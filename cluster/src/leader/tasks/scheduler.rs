@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use super::candidates::{Candidate, Candidates, LaneRotation};
 use super::sweep::Sweep;
 use super::timers::{DueTask, Timers};
-use super::{ASSIGN_BATCH_MAX, Assignments, CandidateNode, candidate_nodes};
+use super::{ASSIGN_BATCH_MAX, Assignments, CandidateNode, unreported_nodes, candidate_nodes};
 use crate::leader::Liveness;
 use crate::proto::{Quota, TaskState};
 use crate::state::{
@@ -67,7 +67,9 @@ impl Scheduler {
         self.hold = state.restore_hold().await?;
         self.fire_schedules(state, now_ms, &mut due).await?;
         let running = state.running_tasks();
-        let mut nodes = candidate_nodes(&state.known_nodes(), &running, liveness, Instant::now());
+        let records = state.known_nodes();
+        let mut nodes = candidate_nodes(&records, &running, liveness, Instant::now());
+        due.unreported = unreported_nodes(&records, &nodes);
         let mut occupied = SlotsByOwner::new();
         let mut lost = Vec::new();
         for ((node, incarnation), slots) in running {

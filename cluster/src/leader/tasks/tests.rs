@@ -81,6 +81,12 @@ fn program_waits_for_node_with_its_secrets() {
         "the program waits for a free slot"
     );
     takers[1].slots = 0;
+    let mut after_election = Assignments {
+        unreported: vec![(3, 30)],
+        ..Assignments::default()
+    };
+    after_election.assign(&task, None, Placement::Kept, &mut takers);
+    assert!(after_election.commands.is_empty());
     assert_eq!(tasks_after(&mut takers), [1, 1]);
 }
 

@@ -366,10 +366,15 @@ async fn attempt(
             () = stop.cancelled() => {
                 cancel(inner, caller, &id).await;
                 let execution = inner.executions.get(caller, &id, Duration::ZERO).await;
-                let (has_started, called_out) = execution.map_or((false, false), |execution| {
-                    (execution.started_at_ms.is_some(), execution.reply.called_out)
-                });
-                return Err(lost(stopped_failure(has_started), called_out));
+                match execution {
+                    // A shutdown stops the tasks as soon as the last run has ended, so that run's result may be unread.
+                    Ok(execution) if has_ended_by_itself(execution.reply.status) => Ok(execution),
+                    Ok(execution) => {
+                        let failure = stopped_failure(execution.started_at_ms.is_some());
+                        return Err(lost(failure, execution.reply.called_out));
+                    }
+                    Err(_) => return Err(lost(stopped_failure(false), false)),
+                }
             }
             end = inner.overdue(task) => {
                 cancel(inner, caller, &id).await;
@@ -387,6 +392,10 @@ async fn attempt(
             return Ok((Box::new(execution), begins));
         }
     }
+}
+
+fn has_ended_by_itself(status: Status) -> bool {
+    status.is_final() && status != Status::Cancelled
 }
 
 /// Submits the run to the node that should run it, retrying while that node's queue is full.

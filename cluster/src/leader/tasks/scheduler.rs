@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use super::candidates::{Candidate, Candidates, LaneRotation};
 use super::sweep::Sweep;
 use super::timers::{DueTask, Timers};
-use super::{ASSIGN_BATCH_MAX, Assignments, CandidateNode, unreported_nodes, candidate_nodes};
+use super::{ASSIGN_BATCH_MAX, Assignments, CandidateNode, candidate_nodes, unreported_nodes};
 use crate::leader::Liveness;
 use crate::proto::{Quota, TaskState};
 use crate::state::{

@@ -124,3 +124,25 @@ async fn accepts_error_replayed_for_idempotency_key() {
             .all(|times| *times == 1)
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_task_that_ends_during_a_shutdown_is_not_repeated() {
+    let mut scene = ProgramFixture::single_node().await;
+    // The end of the run races with the end of the shutdown's wait.
+    for _ in 0..crate::support::repetitions(3, 30) {
+        let code = "const end = Date.now() + 700; while (Date.now() < end); 'done'";
+        let id = scene.start_task(code).await;
+        wait_until("the run to start", async || {
+            let has_ended = scene.get(&format!("/api/tasks/{id}")).await["status"] == "succeeded";
+            has_ended || scene.get("/api/executions").await["executions"][0]["status"] == "running"
+        })
+        .await;
+        scene.fleet.stop(0).await;
+        scene.fleet.start(0).await;
+        let task = scene.wait_until_finished(&id).await;
+        assert!(
+            task["report"]["result"] == "done" && task["attempts"] == 1,
+            "{task}"
+        );
+    }
+}

@@ -100,6 +100,8 @@ def compare_connections(scheme, driver, cases):
 
 def test_libpq_parameters_are_obeyed():
     tls = "select ssl from pg_stat_ssl where pid = pg_backend_pid()"
+    # The manual's set-up, which another test runs on this server, revokes this.
+    servers.postgres().query("grant connect on database postgres to public")
     port, closed = servers.postgres().port, nodes.closed_port()
     cases = [
         ({"connect_timeout": "2"}, {}, "select pg_sleep(2.5), 1", "1"),

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::future::pending;
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::OnceLock;
 
 use base::erased;
@@ -126,10 +127,17 @@ impl LinkTask {
         let to = &self.target.destination;
         loop {
             let (mut reader, mut writer) = tokio::io::split(stream);
-            let options = tokio::select! {
+            let mut timeout = None;
+            let outcome = tokio::select! {
                 biased;
-                options = write(&mut writer, &mut commands) => options,
-                ended = read(&mut reader, &self.events) => return ended.err().map(|error| lost(to, &error)),
+                options = write(&mut writer, &mut commands, &mut timeout) => ControlFlow::Continue(options),
+                ended = read(&mut reader, &self.events) => ControlFlow::Break(ended),
+            };
+            let options = match outcome {
+                ControlFlow::Continue(options) => options,
+                ControlFlow::Break(ended) => {
+                    return timeout.or(ended.err()).map(|error| lost(to, &error));
+                }
             };
             stream = reader.unsplit(writer);
             let mut session = TlsSession::pretended();
@@ -148,9 +156,12 @@ impl LinkTask {
 }
 
 /// Performs commands until one starts TLS.
+///
+/// The kernel reports a timeout only once. If a write gets it, the reader sees an orderly end, so it is put in `timeout`.
 async fn write(
     writer: &mut (impl AsyncWrite + Unpin),
     commands: &mut mpsc::Receiver<Command>,
+    timeout: &mut Option<io::Error>,
 ) -> TlsOptions {
     while let Some(Command {
         action,
@@ -160,7 +171,7 @@ async fn write(
     {
         let mut writer = lease.guard(&mut *writer);
         // After a failed write, the reader still gets the server's last words, and then the error.
-        let _ = match action {
+        let written = match action {
             Action::Write(bytes) => match writer.write_all(&bytes).await {
                 Ok(()) => writer.flush().await,
                 failed => failed,
@@ -168,6 +179,11 @@ async fn write(
             Action::Shutdown => writer.shutdown().await,
             Action::StartTls(options) => return options,
         };
+        if let Err(error) = written
+            && error.kind() == io::ErrorKind::TimedOut
+        {
+            *timeout = Some(error);
+        }
         drop(done);
     }
     pending().await

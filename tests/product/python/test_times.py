@@ -180,6 +180,15 @@ text = "%-d %^b %l%P %Q"
         for secs in others:
             self.assertAlmostEqual(secs, wall_secs, delta=1.5)
 
+    def test_the_process_clock_works_an_hour_after_the_start(self):
+        before = self.alice.result("import time\ntime.process_time()", session=self.session)
+        advance = "{ const now = performance.now.bind(performance); performance.now = () => now() + 3_600_000 }"
+        self.alice.result(f"{advance}; 0", session=self.session, language="javascript")
+        readings = "[time.process_time(), time.process_time_ns() / 1e9, time.get_clock_info('process_time').monotonic]"
+        *clocks, is_monotonic = self.alice.result(readings, session=self.session)
+        self.assertGreater(min(clocks) - before, 3600)
+        self.assertTrue(is_monotonic)
+
     def test_replaced_functions_act_like_built_in_ones(self):
         code = dedent("""
             import os, pickle, time

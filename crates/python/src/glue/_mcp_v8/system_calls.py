@@ -45,10 +45,28 @@ def install() -> None:
     for name in "getpid", "getppid", "getpgid", "getpgrp", "getsid":
         _warn_if(os, name, PROCESS_ID_WARNING, _acts_as_another_process)
     _warn_if(os, "utime", FILE_TIME_WARNING, _has_fine_times)
+    _replace_process_clock()
     for name in "process_time", "process_time_ns":
         _warn_if(time, name, CPU_TIME_WARNING, _has_waited)
     _warn_if(os, "times", PROCESS_TIMES_WARNING, lambda: True)
     builtin_functions.replace(math, "fma", _fused_multiply_add)
+
+
+def _replace_process_clock() -> None:
+    """The C library counts the monotonic clock's microseconds in 32 bits, so it fails 36 minutes after a template's setup."""
+    monotonic, monotonic_ns, clock_info = time.monotonic, time.monotonic_ns, time.get_clock_info
+
+    def process_time() -> float:
+        return monotonic()
+
+    def process_time_ns() -> int:
+        return monotonic_ns()
+
+    def get_clock_info(name: Any, /) -> object:
+        return clock_info("monotonic" if name == "process_time" else name)
+
+    for function in process_time, process_time_ns, get_clock_info:
+        builtin_functions.replace(time, function.__name__, function)
 
 
 def _warn_if(module: ModuleType, name: str, warning: str, differs: Callable[..., bool]) -> None:

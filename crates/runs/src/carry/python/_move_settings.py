@@ -11,7 +11,7 @@ import _move_rebuild as rebuild
 
 # The state of these is carried as settings, or describes the interpreter or the current run.
 UNMARKED_MODULES = ("__main__", "builtins", "sys", "logging", "warnings", "time")
-UNMARKED_NAMES = ("environ", "environb", "rcParams", "tempdir")
+UNMARKED_NAMES = ("environ", "environb", "rcParams", "tempdir", "supports_dir_fd", "supports_fd", "supports_follow_symlinks")
 
 
 class Setting(NamedTuple):

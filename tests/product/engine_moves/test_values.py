@@ -132,7 +132,9 @@ def test_each_variable_is_equal_or_named(upgrade, case, is_trimmed):
     assert not session.use(), "only the first reply has the notice"
     assert set(re.findall(r"(?:define them again: |\), )`([^`]+)`", notice)) == session.absent, notice
     undone = re.findall(r"until you (?:repeat|set) them[a-z ]*: (`.*?`)\.(?: |$)", notice)
-    assert set(re.findall("`([^`]+)`", "".join(undone))) == set(session.case.get("undone", [])), notice
+    # 0.5.0 keeps a module whose file is deleted, so the notice also names the parts of that absent variable.
+    places = {place for place in re.findall("`([^`]+)`", "".join(undone)) if place.partition(".")[0] not in session.absent}
+    assert places == set(session.case.get("undone", [])), notice
 
     variables, results = upgrade.before[session.name]
     moved_variables, moved_results = session.observe()

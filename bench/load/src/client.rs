@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER};
+use hyper::http::request::Builder;
 use hyper::{Method, Request, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -59,6 +60,19 @@ impl Target {
             ..self.clone()
         }
     }
+
+    /// Starts a request for the target's path, with its credentials.
+    pub fn request(&self, method: Method, content_type: &str) -> Builder {
+        let request = Request::builder()
+            .method(method)
+            .uri(&*self.path)
+            .header(HOST, &*self.authority)
+            .header(CONTENT_TYPE, content_type);
+        match &self.authorization {
+            Some(authorization) => request.header(AUTHORIZATION, &**authorization),
+            None => request,
+        }
+    }
 }
 
 /// An HTTP response.
@@ -66,6 +80,8 @@ impl Target {
 pub struct HttpResponse {
     /// The status code.
     pub status: u16,
+    /// The header `Retry-After`, if it is a number.
+    pub retry_after_secs: Option<u64>,
     /// The complete body.
     pub body: Bytes,
 }
@@ -111,36 +127,43 @@ impl Connection {
         content_type: &str,
         body: Bytes,
     ) -> Result<HttpResponse, LoadError> {
-        self.exchange(Method::POST, content_type, body).await
+        let request = self.target.request(Method::POST, content_type);
+        self.exchange(request, body).await
     }
 
     /// Sends a GET request for the target's path.
     pub async fn get(&mut self) -> Result<HttpResponse, LoadError> {
-        self.exchange(Method::GET, "application/json", Bytes::new())
-            .await
+        let request = self.target.request(Method::GET, "application/json");
+        self.exchange(request, Bytes::new()).await
     }
 
-    async fn exchange(
+    /// Returns whether the connection can take another request. After an early response, that is known only once the
+    /// rest of the request has been written.
+    pub async fn is_reusable(&mut self) -> bool {
+        self.sender.ready().await.is_ok()
+    }
+
+    /// Sends a request and reads the whole response.
+    pub async fn exchange(
         &mut self,
-        method: Method,
-        content_type: &str,
+        request: Builder,
         body: Bytes,
     ) -> Result<HttpResponse, LoadError> {
-        let mut request = Request::builder()
-            .method(method)
-            .uri(&*self.target.path)
-            .header(HOST, &*self.target.authority)
-            .header(CONTENT_TYPE, content_type);
-        if let Some(authorization) = &self.target.authorization {
-            request = request.header(AUTHORIZATION, &**authorization);
-        }
         let request = request.body(Full::new(body))?;
         let exchange = async {
             self.sender.ready().await?;
             let response = self.sender.send_request(request).await?;
             let status = response.status().as_u16();
+            let retry_after_secs = response
+                .headers()
+                .get(RETRY_AFTER)
+                .and_then(|value| value.to_str().ok()?.parse().ok());
             let body = response.into_body().collect().await?.to_bytes();
-            Ok(HttpResponse { status, body })
+            Ok(HttpResponse {
+                status,
+                retry_after_secs,
+                body,
+            })
         };
         tokio::time::timeout(RESPONSE_TIMEOUT, exchange)
             .await

@@ -1,7 +1,8 @@
 //! Benchmarks servers that run code for each request (closed loop, constant arrival rate, soak test and baselines), and
 //! the write performance of Raft clusters.
 //!
-//! Each command prints one line of JSON, from which `bench/run` builds tables. `soak` and `images` print text instead.
+//! Each command prints one line of JSON, from which `bench/run` builds tables. `soak` and `images` print text instead,
+//! and `flood` prints a line for each request.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -18,6 +19,7 @@ mod arrival;
 mod client;
 mod closed;
 mod error;
+mod flood;
 mod floor;
 mod floor_run;
 mod images;
@@ -41,6 +43,8 @@ enum Command {
     Closed(ClosedArgs),
     /// Send small scripts at a constant rate, measuring latency from each request's scheduled time
     Arrival(ArrivalArgs),
+    /// Send requests at a rate that the server may be unable to serve, and print the outcome of each
+    Flood(flood::FloodArgs),
     /// Send a mixed workload at full speed, with 5% hostile scripts, and check every response
     Soak(soak::SoakArgs),
     /// Measure a bare loop of fork, exit and reap
@@ -176,6 +180,7 @@ fn run(command: Command) -> Result<(), LoadError> {
                 let lasting = Duration::from_secs_f64(args.seconds);
                 print(&arrival::run(Target::parse(&args.url)?, args.rate, lasting).await?)
             }
+            Command::Flood(args) => flood::run(args).await,
             Command::Soak(args) => soak::run(args).await,
             Command::Raft(command) => raft::run(command).await,
             Command::FloorServe => floor::serve().await,

@@ -8,6 +8,7 @@ pub mod fair_semaphore;
 pub mod forwarding;
 pub mod hint;
 pub mod net;
+pub mod offload;
 pub mod old_engine;
 pub mod removed;
 pub mod util;

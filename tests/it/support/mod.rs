@@ -2,6 +2,8 @@
 
 pub mod clock;
 mod confinement;
+mod cost;
+pub mod large_values;
 mod log;
 mod node;
 mod ports;
@@ -15,6 +17,7 @@ mod wait;
 pub mod web_server;
 
 pub use confinement::can_run_commands;
+pub use cost::{Cost, CostProbe};
 pub use log::{NodeLog, print_log};
 pub use node::{Node, ProcessOutput, program, run};
 pub use ports::reserve_port;

@@ -15,6 +15,7 @@ pub struct Process {
     pub parent: i32,
     pub group: i32,
     pub user_ticks: u64,
+    pub system_ticks: u64,
     pub start_ticks: u64,
 }
 
@@ -28,6 +29,7 @@ pub fn process(pid: i32) -> Option<Process> {
         parent: fields.get(1)?.parse().ok()?,
         group: fields.get(2)?.parse().ok()?,
         user_ticks: fields.get(11)?.parse().ok()?,
+        system_ticks: fields.get(12)?.parse().ok()?,
         start_ticks: fields.get(19)?.parse().ok()?,
     })
 }

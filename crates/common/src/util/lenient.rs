@@ -1,11 +1,22 @@
 //! Lenient deserialization that accepts `"500"` and `3.0` as integers and `"true"` as a boolean, as many clients send.
 //!
-//! Errors describe the expected value in plain words instead of Rust type names.
+//! Errors describe the expected value in plain words instead of Rust type names, and quote only the start of a long
+//! string. Every list and map is counted while it is read, so no field of a request needs its own guard.
 
 use std::fmt;
 
 use serde::Deserialize;
-use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Unexpected, Visitor};
+use serde::de::{
+    DeserializeSeed, Deserializer, Error, Expected, MapAccess, SeqAccess, Unexpected, Visitor,
+};
+
+use super::bounded::TooManyEntries;
+use super::shorten::ellipsize_bytes;
+
+/// The most entries of one list or map, which is the number of files that a workspace can hold. It does not apply
+/// within raw JSON, a `serde_json::Value` or an untagged enum.
+pub const ENTRIES_MAX: usize = 100_000;
+const QUOTED_BYTES_MAX: usize = 200;
 
 /// Deserializes `T` and its nested values leniently. Raw JSON fields are left unchanged.
 pub struct Lenient<T>(pub T);
@@ -25,6 +36,34 @@ pub fn exact_integer(value: f64) -> Option<u64> {
 
 /// Wraps a serde deserializer, visitor, seed or accessor so that nested values are also read leniently.
 struct LenientAdapter<T>(T);
+
+/// The entries of a list or a map, with the number that have been read.
+struct CountedEntries<A> {
+    entries: A,
+    count: usize,
+}
+
+impl<A> CountedEntries<A> {
+    fn new(entries: A) -> Self {
+        Self { entries, count: 0 }
+    }
+
+    fn count<T, E: Error>(&mut self, entry: Option<T>) -> Result<Option<T>, E> {
+        self.count += usize::from(entry.is_some());
+        if self.count > ENTRIES_MAX {
+            return Err(E::custom(TooManyEntries(ENTRIES_MAX)));
+        }
+        Ok(entry)
+    }
+}
+
+/// Serde's own error would hold all of `text`, with up to six bytes for each of its bytes.
+pub fn unexpected_string<E: Error>(text: &str, expected: &dyn Expected) -> E {
+    E::invalid_type(
+        Unexpected::Str(&ellipsize_bytes(text, QUOTED_BYTES_MAX)),
+        expected,
+    )
+}
 
 macro_rules! numbers {
     ($($method:ident $max:expr,)*) => {
@@ -85,11 +124,11 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for LenientAdapter<D> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.0.deserialize_option(LenientAdapter(visitor))
+        self.0.deserialize_option(OptionVisitor(visitor))
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.0.deserialize_seq(LenientAdapter(visitor))
+        self.0.deserialize_any(LenientAdapter(visitor))
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(
@@ -111,26 +150,26 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for LenientAdapter<D> {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.0.deserialize_map(LenientAdapter(visitor))
+        self.0.deserialize_any(LenientAdapter(visitor))
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
         self,
-        name: &'static str,
-        fields: &'static [&'static str],
+        _name: &'static str,
+        _fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        self.0
-            .deserialize_struct(name, fields, LenientAdapter(visitor))
+        self.0.deserialize_any(LenientAdapter(visitor))
     }
 }
 
-/// Visits options, sequences and maps, and reads their contents leniently.
-impl<'de, V: Visitor<'de>> Visitor<'de> for LenientAdapter<V> {
+struct OptionVisitor<V>(V);
+
+impl<'de, V: Visitor<'de>> Visitor<'de> for OptionVisitor<V> {
     type Value = V::Value;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("an object or a list")
+        self.0.expecting(formatter)
     }
 
     fn visit_none<E: Error>(self) -> Result<V::Value, E> {
@@ -144,13 +183,27 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for LenientAdapter<V> {
     fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
         self.0.visit_some(LenientAdapter(deserializer))
     }
+}
+
+/// Visits sequences and maps, and reads their contents leniently. It is given to `deserialize_any`, so that it words the
+/// error for a string itself.
+impl<'de, V: Visitor<'de>> Visitor<'de> for LenientAdapter<V> {
+    type Value = V::Value;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an object or a list")
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<V::Value, E> {
+        Err(unexpected_string(text, &self))
+    }
 
     fn visit_seq<A: SeqAccess<'de>>(self, values: A) -> Result<V::Value, A::Error> {
-        self.0.visit_seq(LenientAdapter(values))
+        self.0.visit_seq(CountedEntries::new(values))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, entries: A) -> Result<V::Value, A::Error> {
-        self.0.visit_map(LenientAdapter(entries))
+        self.0.visit_map(CountedEntries::new(entries))
     }
 }
 
@@ -162,37 +215,39 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for LenientAdapter<S> {
     }
 }
 
-impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for LenientAdapter<A> {
+impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for CountedEntries<A> {
     type Error = A::Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(
         &mut self,
         seed: T,
     ) -> Result<Option<T::Value>, A::Error> {
-        self.0.next_element_seed(LenientAdapter(seed))
+        let item = self.entries.next_element_seed(LenientAdapter(seed))?;
+        self.count(item)
     }
 
     fn size_hint(&self) -> Option<usize> {
-        self.0.size_hint()
+        self.entries.size_hint()
     }
 }
 
-impl<'de, A: MapAccess<'de>> MapAccess<'de> for LenientAdapter<A> {
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for CountedEntries<A> {
     type Error = A::Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(
         &mut self,
         seed: K,
     ) -> Result<Option<K::Value>, A::Error> {
-        self.0.next_key_seed(seed)
+        let key = self.entries.next_key_seed(seed)?;
+        self.count(key)
     }
 
     fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, A::Error> {
-        self.0.next_value_seed(LenientAdapter(seed))
+        self.entries.next_value_seed(LenientAdapter(seed))
     }
 
     fn size_hint(&self) -> Option<usize> {
-        self.0.size_hint()
+        self.entries.size_hint()
     }
 }
 
@@ -235,7 +290,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for IntegerVisitor<V> {
     fn visit_str<E: Error>(self, text: &str) -> Result<V::Value, E> {
         match text.trim().parse() {
             Ok(value) => self.visit_u64(value),
-            Err(_) => Err(E::invalid_type(Unexpected::Str(text), &self)),
+            Err(_) => Err(unexpected_string(text, &self)),
         }
     }
 }
@@ -264,7 +319,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for FloatVisitor<V> {
     fn visit_str<E: Error>(self, text: &str) -> Result<V::Value, E> {
         match text.trim().parse() {
             Ok(value) => self.0.visit_f64(value),
-            Err(_) => Err(E::invalid_type(Unexpected::Str(text), &self)),
+            Err(_) => Err(unexpected_string(text, &self)),
         }
     }
 }
@@ -285,7 +340,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for BoolVisitor<V> {
     fn visit_str<E: Error>(self, text: &str) -> Result<V::Value, E> {
         match text.trim().parse() {
             Ok(value) => self.0.visit_bool(value),
-            Err(_) => Err(E::invalid_type(Unexpected::Str(text), &self)),
+            Err(_) => Err(unexpected_string(text, &self)),
         }
     }
 }
@@ -331,6 +386,23 @@ mod tests {
         assert_eq!(parsed.sizes, [7, 8]);
         assert_eq!(parsed.input.unwrap().get(), r#"{"n": "1", "x": 1.0}"#);
         assert_eq!(read(r#"{"count": null}"#).unwrap().count, None);
+    }
+
+    #[test]
+    fn lists_are_counted_while_they_are_read() {
+        let names = |count: usize| format!(r#"{{"names": [{}"""#, r#""","#.repeat(count - 1));
+        let full = read(&(names(ENTRIES_MAX) + "]}")).unwrap();
+        assert_eq!(full.names.len(), ENTRIES_MAX);
+        let error = read(&(names(ENTRIES_MAX + 1) + ", not read")).unwrap_err();
+        assert!(error.contains("more than 100000 entries"), "{error}");
+    }
+
+    #[test]
+    fn errors_quote_only_the_start_of_a_string() {
+        for field in ["count", "wait", "all", "names"] {
+            let error = read(&format!(r#"{{"{field}": "{}"}}"#, "x".repeat(9_000))).unwrap_err();
+            assert!(error.len() < 400, "{error}");
+        }
     }
 
     #[test]

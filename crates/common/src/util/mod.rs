@@ -2,6 +2,7 @@
 
 pub mod backoff;
 pub mod bm25;
+pub mod bounded;
 pub mod clock;
 pub mod code_summary;
 pub mod duration;

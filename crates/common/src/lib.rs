@@ -1,6 +1,7 @@
 //! Types and helpers that every layer of the node uses: configuration, callers, the audit log and error codes.
 
 pub mod audit;
+pub mod byte_budget;
 pub mod caller;
 pub mod config;
 pub mod error_code;

@@ -9,6 +9,7 @@ use base::erased::boxed;
 use base::tls::HttpCertificate;
 use cluster::node::Cluster;
 use common::audit::Audit;
+use common::byte_budget::ByteBudget;
 use common::caller::Caller;
 use common::config::Config;
 use egress::Egress;
@@ -51,6 +52,8 @@ pub struct Services {
     pub streams: CancellationToken,
     /// The directory that stores sessions, tasks and tags. If `None`, they are lost when the node stops.
     pub kept_in: Option<PathBuf>,
+    /// The budget for requests and replies in flight.
+    pub in_flight: ByteBudget,
     /// The processes that run code.
     pub workers: Workers,
     /// Egress: the network access of user code.
@@ -178,6 +181,7 @@ impl Services {
             blobs.clone(),
         );
         let memory = MemoryBudget::start(config.run.memory);
+        let in_flight = memory.in_flight().clone();
         let sessions = match config.sessions.off {
             true => None,
             false => Some(Sessions::new(
@@ -277,6 +281,7 @@ impl Services {
             approvals: Approvals::new(tasks.clone(), Arc::clone(&config)),
             ready,
             streams,
+            in_flight,
             kept_in: is_kept.then(|| directory.to_owned()),
             ports: mover.migrator.ports.clone(),
             mover,

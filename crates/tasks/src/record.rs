@@ -255,6 +255,7 @@ pub(super) fn request(
         script,
         client_tools,
         access,
+        request_bytes: Default::default(),
         idempotency_key: None,
         allows_repeat: false,
         allows_large_code: false,

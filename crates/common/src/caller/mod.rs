@@ -23,6 +23,7 @@ pub use self::forbidden::Forbidden;
 pub use self::identity::{Identity, MalformedOwner, Owner, Principal, Role};
 pub use self::repeat::{InvalidRepeatHeader, RepeatHeader};
 pub use self::request_id::RequestId;
+use crate::byte_budget::HoldRef;
 use crate::config::ClientAccess;
 
 /// How long a request waits for the cluster, unless its caller sets another timeout.
@@ -60,6 +61,8 @@ pub struct Caller {
     pub repeat: RepeatHeader,
     /// The access of a stdio client, which replaces the node's.
     pub access: Option<Arc<ClientAccess>>,
+    /// The bytes that the front end holds for the request. A run shares them, instead of being counted again.
+    pub request_bytes: HoldRef,
     trace: opentelemetry::Context,
     cluster_timeout: Duration,
     expected_session: Option<Arc<expected_session::ExpectedSession>>,
@@ -82,6 +85,7 @@ impl Caller {
             id: id.unwrap_or_default(),
             repeat: RepeatHeader::Absent,
             access: None,
+            request_bytes: HoldRef::default(),
             trace,
             cluster_timeout: DEFAULT_CLUSTER_TIMEOUT,
             expected_session: None,

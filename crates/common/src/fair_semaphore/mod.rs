@@ -34,6 +34,8 @@ pub struct FairPermit {
 #[derive(Debug, Default)]
 struct Ledger {
     capacity: usize,
+    /// The capacity and its reserve.
+    total: usize,
     held: usize,
     accounts: HashMap<Owner, Account>,
     /// The owners who wait, by [`Account::rank`].
@@ -48,7 +50,8 @@ struct Account {
     held: usize,
     /// When the owner arrived, or last took or released a permit.
     since: u64,
-    queue: BTreeMap<u64, oneshot::Sender<()>>,
+    /// The waiting requests by ticket, each with its number of permits.
+    queue: BTreeMap<u64, (usize, oneshot::Sender<()>)>,
 }
 
 impl FairSemaphore {
@@ -56,8 +59,17 @@ impl FairSemaphore {
     pub fn new(capacity: usize) -> Self {
         Self(Arc::new(Mutex::new(Ledger {
             capacity,
+            total: Self::with_reserve(capacity),
             ..Ledger::default()
         })))
+    }
+
+    /// Changes the capacity, and gives it a reserve of at least `reserve_min`. Permits that are held stay valid.
+    pub fn resize(&self, capacity: usize, reserve_min: usize) {
+        let mut ledger = self.ledger();
+        ledger.capacity = capacity;
+        ledger.total = Self::with_reserve(capacity).max(capacity + reserve_min);
+        ledger.grant_waiting();
     }
 
     /// The most permits that all owners together can hold: `capacity` and its reserve.
@@ -68,14 +80,7 @@ impl FairSemaphore {
     /// Whether an owner who holds `own` of the `held` permits may take `count` more. For tables that count their own
     /// entries.
     pub fn admits(capacity: usize, held: usize, own: usize, count: usize) -> bool {
-        let total = Self::with_reserve(capacity);
-        let free = total.saturating_sub(held);
-        if count > free.min(capacity) {
-            return false;
-        }
-        // An owner's share of what the others leave is `capacity / total`.
-        let share = (own + free) as u128 * capacity as u128 / total as u128;
-        own == 0 || (own + count) as u128 <= share
+        fits_share(capacity, Self::with_reserve(capacity), held, own, count)
     }
 
     /// The most permits that one owner can hold.
@@ -88,6 +93,13 @@ impl FairSemaphore {
         self.ledger().held
     }
 
+    /// Whether `owner` holds permits for which a request waits: one of their own, or of an owner who holds no more.
+    pub fn is_awaited(&self, owner: &Owner) -> bool {
+        let ledger = self.ledger();
+        let own = ledger.held_by(&owner.account());
+        own > 0 && ledger.has_waiter_within(own)
+    }
+
     /// Takes a permit, unless the owner has used up their share.
     pub fn try_acquire(&self, owner: &Owner) -> Option<FairPermit> {
         self.try_acquire_many(owner, 1)
@@ -95,6 +107,14 @@ impl FairSemaphore {
 
     /// Takes `count` permits, unless they exceed the owner's share.
     pub fn try_acquire_many(&self, owner: &Owner, count: usize) -> Option<FairPermit> {
+        let owner = &owner.account();
+        let mut ledger = self.ledger();
+        let is_taken = count <= ledger.capacity && ledger.take(owner, count);
+        is_taken.then(|| self.permit(owner, count, None))
+    }
+
+    /// Like [`Self::try_acquire_many`], but a `count` above the capacity is granted whenever the capacity would be.
+    pub fn try_acquire_oversized(&self, owner: &Owner, count: usize) -> Option<FairPermit> {
         let owner = &owner.account();
         let is_taken = self.ledger().take(owner, count);
         is_taken.then(|| self.permit(owner, count, None))
@@ -109,16 +129,21 @@ impl FairSemaphore {
 
     /// Waits for a permit, for work that has its own deadline or cancellation. Dropping the future leaves the queue.
     pub async fn acquire(&self, owner: &Owner) -> FairPermit {
+        self.acquire_many(owner, 1).await
+    }
+
+    /// Like [`Self::acquire`], for `count` permits at once. A `count` above the capacity waits for the whole capacity.
+    pub async fn acquire_many(&self, owner: &Owner, count: usize) -> FairPermit {
         let owner = &owner.account();
         let (ticket, granted) = {
             let mut ledger = self.ledger();
-            if ledger.take(owner, 1) {
-                return self.permit(owner, 1, None);
+            if ledger.take(owner, count) {
+                return self.permit(owner, count, None);
             }
-            ledger.enqueue(owner)
+            ledger.enqueue(owner, count)
         };
         // Created before the wait, so that a cancellation either leaves the queue or returns the granted permit.
-        let permit = self.permit(owner, 1, Some(ticket));
+        let permit = self.permit(owner, count, Some(ticket));
         granted.await.expect("only a grant removes a live request");
         permit
     }
@@ -134,6 +159,33 @@ impl FairSemaphore {
 
     fn ledger(&self) -> MutexGuard<'_, Ledger> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Whether an owner who holds `own` of the `held` permits may take `count` more.
+fn fits_share(capacity: usize, total: usize, held: usize, own: usize, count: usize) -> bool {
+    let free = total.saturating_sub(held);
+    if count > free.min(capacity) {
+        return false;
+    }
+    // An owner's share of what the others leave is `capacity / total`.
+    let share = (own + free) as u128 * capacity as u128 / total as u128;
+    own == 0 || (own + count) as u128 <= share
+}
+
+impl FairPermit {
+    /// The number of permits.
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    /// Releases the permits that exceed `count`.
+    pub fn shrink_to(&mut self, count: usize) {
+        let excess = self.count.saturating_sub(count);
+        self.count -= excess;
+        let mut ledger = self.semaphore.ledger();
+        ledger.update(&self.owner, |account| account.held -= excess);
+        ledger.grant_waiting();
     }
 }
 
@@ -158,34 +210,50 @@ impl Account {
 }
 
 impl Ledger {
-    /// Overtakes no waiting request, because each is granted as soon as its owner's share allows.
+    fn held_by(&self, owner: &Owner) -> usize {
+        self.accounts.get(owner).map_or(0, |account| account.held)
+    }
+
+    /// Whether an owner who holds at most `own` permits waits.
+    fn has_waiter_within(&self, own: usize) -> bool {
+        let first = self.waiting.first_key_value();
+        first.is_some_and(|(&(held, _), _)| held <= own)
+    }
+
+    fn admits(&self, own: usize, count: usize) -> bool {
+        let count = count.min(self.capacity.max(1));
+        fits_share(self.capacity, self.total, self.held, own, count)
+    }
+
+    /// Overtakes only owners who hold more, so that a stream of small requests cannot starve a large one.
     fn take(&mut self, owner: &Owner, count: usize) -> bool {
-        let own = self.accounts.get(owner).map_or(0, |account| account.held);
-        let is_admitted = FairSemaphore::admits(self.capacity, self.held, own, count);
+        let own = self.held_by(owner);
+        let is_admitted = !self.has_waiter_within(own) && self.admits(own, count);
         if is_admitted {
             self.update(owner, |account| account.held += count);
         }
         is_admitted
     }
 
-    fn enqueue(&mut self, owner: &Owner) -> (u64, oneshot::Receiver<()>) {
+    fn enqueue(&mut self, owner: &Owner, count: usize) -> (u64, oneshot::Receiver<()>) {
         let (grant, granted) = oneshot::channel();
         let ticket = self.clock;
         self.update(owner, |account| {
-            account.queue.insert(ticket, grant);
+            account.queue.insert(ticket, (count, grant));
         });
         (ticket, granted)
     }
 
-    /// If the owner who holds the fewest is not admitted, no other owner is.
+    /// While the owner who holds the fewest is not admitted, the others wait too.
     fn grant_waiting(&mut self) {
         while let Some((&(own, _), owner)) = self.waiting.first_key_value()
-            && FairSemaphore::admits(self.capacity, self.held, own, 1)
+            && let Some((_, &(count, _))) = self.accounts[owner].queue.first_key_value()
+            && self.admits(own, count)
         {
             let owner = owner.clone();
             self.update(&owner, |account| {
-                let (_, grant) = account.queue.pop_first().expect("a ranked owner waits");
-                account.held += 1;
+                let (_, (_, grant)) = account.queue.pop_first().expect("a ranked owner waits");
+                account.held += count;
                 // If the request has just been cancelled, its `FairPermit` is about to release the permit.
                 let _ = grant.send(());
             });

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::erased::{self, boxed};
+use common::byte_budget::Hold;
 use common::caller::{Owner, RequestId};
-use common::fair_semaphore::FairPermit;
 use common::warnings::Warnings;
 use egress::StoredJournal;
 use sessions::{SessionLock, StatefulRun, Target};
@@ -47,7 +47,7 @@ enum FirstWait {
 /// What an admitted execution holds.
 struct Reservation {
     meter: Arc<MeteredRun>,
-    request_bytes: FairPermit,
+    request_bytes: [Hold; 2],
     first_wait: FirstWait,
 }
 
@@ -223,13 +223,26 @@ impl Runs {
         Ok((record, Some(drive)))
     }
 
-    /// Reserves memory for a request while it waits or runs.
-    pub(crate) fn hold_request(&self, request: &ExecutionRequest) -> Result<FairPermit, Error> {
+    /// Reserves memory for a request while it waits or runs: what its front end holds already, and the rest.
+    pub(crate) fn hold_request(&self, request: &ExecutionRequest) -> Result<[Hold; 2], Error> {
         let input_bytes = request.input.as_ref().map_or(0, |input| input.get().len());
         let files_bytes = request.files.as_ref().map_or(0, |files| files.bytes());
         let script_bytes = request.script.as_ref().map_or(0, |script| script.bytes());
         let bytes = request.code.len() + input_bytes + files_bytes + script_bytes;
-        self.inner.admission.hold(&request.owner, bytes)
+        let (budget, owner) = (self.inner.memory.in_flight(), &request.owner);
+        let shared = request.request_bytes.upgrade();
+        let rest = match shared.bytes() {
+            0 => budget.try_hold(owner, bytes).map_err(|over| {
+                crate::metrics::execution_refused();
+                Error::QueueLarge {
+                    mb_max: over.capacity_mb as u64,
+                    retry_after_ms: over.retry_after_ms,
+                }
+            })?,
+            // The request has had its turn, and must not wait behind later ones because decoding made it larger.
+            shared_bytes => budget.charge(owner, bytes.saturating_sub(shared_bytes)),
+        };
+        Ok([shared, rest])
     }
 
     /// Reserves what a new execution needs: quota, memory for its request, and a position in a queue.

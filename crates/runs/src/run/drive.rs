@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use common::fair_semaphore::FairPermit;
+use common::byte_budget::Hold;
 use futures::future::BoxFuture;
 use sessions::phases::Phase;
 use stored_data::engines::EngineGate;
@@ -63,7 +63,7 @@ pub(super) struct FinishGuard {
     pub(super) inner: Arc<Inner>,
     pub(super) record: Arc<ExecutionRecord>,
     pub(super) workspace: Arc<Workspace>,
-    pub(super) _request: FairPermit,
+    pub(super) _request: [Hold; 2],
 }
 
 impl Drop for FinishGuard {

@@ -53,7 +53,7 @@ pub enum Error {
     },
     /// The requests of unfinished executions use too much memory.
     #[error(
-        "running and queued executions have reached the limit of {mb_max} MiB of code and input"
+        "this node is overloaded: your unfinished executions and requests have used up their share of its {mb_max} MiB"
     )]
     QueueLarge {
         /// The limit, in MiB.

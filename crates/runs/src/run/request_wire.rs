@@ -131,6 +131,7 @@ impl RequestWire {
             task: self.task,
             migrated_session: self.migrated_session,
             access: self.access,
+            request_bytes: Default::default(),
             allows_large_code: self.allows_large_code,
         };
         let routing = RoutingState {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use common::byte_budget::HoldRef;
 use common::caller::{Caller, Owner, Principal, Role};
 use common::config::ClientAccess;
 pub use common::config::{LimitOverrides, RunOptions};
@@ -66,6 +67,8 @@ pub struct ExecutionRequest {
     pub owner: Owner,
     /// The access of the stdio client that sent the request, which replaces the node's.
     pub access: Option<Arc<ClientAccess>>,
+    /// The bytes that a front end on this node holds for the request.
+    pub request_bytes: HoldRef,
     /// Set if the run is a task's durable program and may commit steps.
     pub program: Option<Box<super::program::ProgramStart>>,
     /// The task that the run belongs to.
@@ -97,6 +100,7 @@ impl ExecutionRequest {
             role: Some(caller.role),
             owner: caller.owner.clone(),
             access: caller.access.clone(),
+            request_bytes: caller.request_bytes.clone(),
             program: None,
             task: None,
         }

@@ -1,6 +1,7 @@
 //! The amounts of memory at which the budget acts.
 
 use common::config::MemoryConfig;
+use common::config::capacity::{IN_FLIGHT_COPIES, in_flight_bytes};
 
 const MIB: u64 = 1 << 20;
 
@@ -32,6 +33,12 @@ impl Levels {
     /// The node's own work never leaves less available, because the kernel might find no run to kill instead of the node.
     pub fn floor(self) -> u64 {
         self.reserve / 2
+    }
+
+    /// The capacity for requests and replies, of which `held_bytes` are in use. It shrinks to what memory can still hold.
+    pub fn in_flight(self, available_bytes: u64, held_bytes: usize) -> usize {
+        let room_bytes = available_bytes.saturating_sub(self.reserve) / IN_FLIGHT_COPIES;
+        in_flight_bytes(self.limit).min(held_bytes as u64 + room_bytes) as usize
     }
 
     /// The memory that stays available while idle processes exist.

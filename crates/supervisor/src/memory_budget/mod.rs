@@ -18,6 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
 
+use common::byte_budget::ByteBudget;
 use common::caller::Owner;
 use common::config::{Machine, MemoryConfig};
 use tokio::sync::{Notify, watch};
@@ -54,6 +55,7 @@ struct Shared {
     config: MemoryConfig,
     cpus: u64,
     ledger: Mutex<Ledger>,
+    in_flight: ByteBudget,
     next_id: AtomicU64,
     /// Notified after each reading.
     balanced: Notify,
@@ -108,12 +110,15 @@ impl MemoryBudget {
                 "`reserve-mb` in [memory] exceeds half of the node's memory, so that half is used instead"
             );
         }
+        let in_flight = ByteBudget::default();
+        in_flight.resize(levels.in_flight(gauge.available_bytes(), 0));
         let started = Instant::now();
         let shared = Arc::new(Shared {
             gauge,
             config,
             cpus: machine.cpus as u64,
             ledger: Mutex::new(Ledger::new(levels, started)),
+            in_flight,
             next_id: AtomicU64::new(1),
             balanced: Notify::new(),
             shortfall: watch::Sender::default(),
@@ -131,6 +136,11 @@ impl MemoryBudget {
         let thread = thread.expect("a starting node can create a thread");
         shared.thread.get_or_init(|| thread.thread().clone());
         Self(shared)
+    }
+
+    /// The part of this budget that holds requests and replies.
+    pub fn in_flight(&self) -> &ByteBudget {
+        &self.0.in_flight
     }
 
     /// Creates a claim, which costs nothing until it reports much memory.
@@ -268,6 +278,9 @@ impl Shared {
         drop(ledger);
         self.is_below_floor
             .store(available < levels.floor(), Ordering::Relaxed);
+        let held_bytes = self.in_flight.stats().held_bytes;
+        self.in_flight
+            .resize(levels.in_flight(available, held_bytes));
         self.balanced.notify_waiters();
         self.shortfall.send_if_modified(|published| {
             *published = shortfall;

@@ -3,13 +3,12 @@
 //! * `fair_scheduler`: allocates run slots fairly among owners; `recent_owners`: tracks which owners are active.
 //! * `known_owners`: the owners for whom slots stay free.
 //! * `run_slot`: a held run slot; `waiter`: a position in the queue.
-//! * `request_bytes`: bounds the memory of admitted requests; `retry_estimator`: estimates when to retry.
+//! * `retry_estimator`: estimates when to retry.
 
 mod expected_run;
 mod fair_scheduler;
 mod known_owners;
 mod recent_owners;
-mod request_bytes;
 mod retry_estimator;
 mod run_slot;
 mod waiter;
@@ -37,7 +36,6 @@ pub(super) struct Admission {
     runs_max: usize,
     queue_max: usize,
     tasks_waiting_for_session: AtomicUsize,
-    request_bytes: FairSemaphore,
     released_runs: FairSemaphore,
     released_bytes: FairSemaphore,
 }
@@ -89,7 +87,6 @@ impl Admission {
             runs_max,
             queue_max,
             tasks_waiting_for_session: AtomicUsize::new(0),
-            request_bytes: request_bytes::budget(runs_max),
             released_runs: FairSemaphore::new(away.runs_max),
             released_bytes: FairSemaphore::new(away.bytes_max as usize),
         })

@@ -1,0 +1,240 @@
+//! The one budget for requests and replies in flight. `DESIGN.md` explains the rules.
+//!
+//! * `hold`: bytes that have been taken from the budget.
+//! * `backlog`: how long an owner's waiting requests need; `debts`: replies that did not fit.
+//! * `pace`: decides when a client is too slow to keep its bytes.
+
+mod backlog;
+mod debts;
+mod hold;
+mod pace;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+
+use self::backlog::Backlogs;
+use self::debts::Debts;
+pub use self::hold::{Hold, HoldRef};
+pub use self::pace::{Pace, Stalled};
+use crate::caller::Owner;
+use crate::error_code::{CallerError, ErrorCode};
+use crate::fair_semaphore::{FairPermit, FairSemaphore};
+use crate::hint::Hint;
+
+/// Up to this size, a message is not counted. It is no larger than the buffer that its connection has anyway.
+pub const FREE_BYTES_MAX: usize = 8 << 10;
+/// Up to this size, a message never waits behind a larger one.
+pub const SMALL_BYTES_MAX: usize = 256 << 10;
+/// The part of the budget that only small messages use, for one owner.
+const SMALL_CAPACITY_BYTES: usize = 4 << 20;
+/// The smallest capacity. A request of the default maximum size fits beside a few long runs.
+pub const CAPACITY_BYTES_MIN: usize = 32 << 20;
+/// The smallest reserve for other owners: one request of the default maximum size.
+const RESERVE_BYTES_MIN: usize = 24 << 20;
+/// The longest wait for room.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// Divides the bytes of a node's requests and replies among owners. Clones share the budget.
+#[derive(Clone, Debug)]
+pub struct ByteBudget(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    small: Lane,
+    large: Lane,
+    debts: Debts,
+    refusals: AtomicU64,
+    stalls: AtomicU64,
+}
+
+#[derive(Debug)]
+struct Lane {
+    bytes: FairSemaphore,
+    backlogs: Backlogs,
+}
+
+/// The state of a budget, for metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ByteBudgetStats {
+    /// What one owner can hold.
+    pub capacity_bytes: usize,
+    /// What all owners hold, including replies that did not fit.
+    pub held_bytes: usize,
+    /// The requests that have been refused since the start.
+    pub refusals: u64,
+    /// The transfers that have been ended because their client was too slow.
+    pub stalls: u64,
+}
+
+/// The owner's share of the budget is in use. Nothing has been done for the request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "this node is overloaded: your requests and replies in flight have used up their share of its {capacity_mb} MiB"
+)]
+pub struct OverBudget {
+    /// What one owner can hold, in MiB.
+    pub capacity_mb: usize,
+    /// Estimated time until there is room.
+    pub retry_after_ms: u64,
+}
+
+impl CallerError for OverBudget {
+    fn code(&self) -> ErrorCode {
+        ErrorCode::QueueFull
+    }
+
+    fn hint(&self) -> Option<Hint> {
+        Some(
+            "nothing ran: retry later, send fewer large requests at once, and read each reply"
+                .into(),
+        )
+    }
+
+    fn retry_after_ms(&self) -> Option<u64> {
+        Some(self.retry_after_ms)
+    }
+}
+
+impl Default for ByteBudget {
+    /// The smallest budget.
+    fn default() -> Self {
+        let lane = |capacity_bytes| Lane {
+            bytes: FairSemaphore::new(capacity_bytes),
+            backlogs: Backlogs::default(),
+        };
+        let budget = Self(Arc::new(Shared {
+            small: lane(SMALL_CAPACITY_BYTES),
+            large: lane(CAPACITY_BYTES_MIN),
+            debts: Debts::default(),
+            refusals: AtomicU64::new(0),
+            stalls: AtomicU64::new(0),
+        }));
+        budget.resize(CAPACITY_BYTES_MIN);
+        budget
+    }
+}
+
+impl ByteBudget {
+    /// Sets what one owner can hold, to at least [`CAPACITY_BYTES_MIN`]. Existing holds stay.
+    pub fn resize(&self, capacity_bytes: usize) {
+        let capacity_bytes = capacity_bytes.max(CAPACITY_BYTES_MIN);
+        let large = &self.0.large.bytes;
+        large.resize(capacity_bytes, RESERVE_BYTES_MIN);
+        self.0.debts.set_limit(capacity_bytes);
+    }
+
+    /// Takes `bytes` that are about to be allocated, and waits a few seconds for them if necessary. More than the
+    /// capacity is granted to an owner who holds nothing else.
+    ///
+    /// # Errors
+    /// The wait was too long, or is expected to be.
+    pub async fn hold(&self, owner: &Owner, bytes: usize) -> Result<Hold, OverBudget> {
+        if bytes <= FREE_BYTES_MAX {
+            return Ok(Hold::default());
+        }
+        match self.take(owner, bytes) {
+            Some(permit) => Ok(Hold::of_permit(permit)),
+            None => Box::pin(self.wait(owner, bytes)).await,
+        }
+    }
+
+    /// Like [`Self::hold`], without waiting.
+    ///
+    /// # Errors
+    /// The bytes do not fit into the owner's share, or other requests wait for it.
+    pub fn try_hold(&self, owner: &Owner, bytes: usize) -> Result<Hold, OverBudget> {
+        self.hold_if_free(owner, bytes)
+            .ok_or_else(|| self.refuse(Duration::ZERO))
+    }
+
+    /// Like [`Self::try_hold`], for a caller who has an alternative to refusing the request.
+    pub fn hold_if_free(&self, owner: &Owner, bytes: usize) -> Option<Hold> {
+        if bytes <= FREE_BYTES_MAX {
+            return Some(Hold::default());
+        }
+        self.take(owner, bytes).map(Hold::of_permit)
+    }
+
+    /// Counts `bytes` that exist already and must be delivered, such as the reply of a run. What does not fit becomes
+    /// the owner's debt, which [`Self::admit`] bounds.
+    pub fn charge(&self, owner: &Owner, bytes: usize) -> Hold {
+        self.hold_if_free(owner, bytes)
+            .unwrap_or_else(|| Hold::of_debt(self.0.debts.add(owner.account(), bytes)))
+    }
+
+    /// Holds back a new request of any size while too many of its owner's replies are unread. Otherwise it costs one
+    /// atomic read.
+    ///
+    /// # Errors
+    /// The replies were not read within a few seconds.
+    pub async fn admit(&self, owner: &Owner) -> Result<(), OverBudget> {
+        if !self.is_overdrawn(owner) {
+            return Ok(());
+        }
+        let owner = owner.account();
+        let repaid = Box::pin(timeout(WAIT_MAX, self.0.debts.repaid(&owner)));
+        repaid.await.map_err(|_| self.refuse(WAIT_MAX))
+    }
+
+    /// Whether [`Self::admit`] would wait.
+    pub fn is_overdrawn(&self, owner: &Owner) -> bool {
+        self.0.debts.is_overdrawn(owner)
+    }
+
+    /// Whether the owner's bytes keep a request waiting: one of their own, or of an owner who holds no more.
+    pub fn is_contended(&self, owner: &Owner) -> bool {
+        let Shared { small, large, .. } = &*self.0;
+        self.is_overdrawn(owner) || large.bytes.is_awaited(owner) || small.bytes.is_awaited(owner)
+    }
+
+    /// Takes a reading.
+    pub fn stats(&self) -> ByteBudgetStats {
+        let shared = &*self.0;
+        ByteBudgetStats {
+            capacity_bytes: shared.large.bytes.capacity(),
+            held_bytes: shared.small.bytes.held()
+                + shared.large.bytes.held()
+                + shared.debts.total(),
+            refusals: shared.refusals.load(Ordering::Relaxed),
+            stalls: shared.stalls.load(Ordering::Relaxed),
+        }
+    }
+
+    fn take(&self, owner: &Owner, bytes: usize) -> Option<FairPermit> {
+        let Shared { small, large, .. } = &*self.0;
+        let of_small =
+            (bytes <= SMALL_BYTES_MAX).then(|| small.bytes.try_acquire_many(owner, bytes));
+        of_small
+            .flatten()
+            .or_else(|| large.bytes.try_acquire_oversized(owner, bytes))
+    }
+
+    async fn wait(&self, owner: &Owner, bytes: usize) -> Result<Hold, OverBudget> {
+        let lane = match bytes <= SMALL_BYTES_MAX {
+            true => &self.0.small,
+            false => &self.0.large,
+        };
+        let capacity_bytes = lane.bytes.capacity();
+        let place = lane
+            .backlogs
+            .join(owner.account(), bytes, capacity_bytes, Instant::now())
+            .map_err(|expected| self.refuse(expected))?;
+        let granted = timeout(WAIT_MAX, lane.bytes.acquire_many(owner, bytes)).await;
+        let permit = granted.map_err(|_| self.refuse(WAIT_MAX))?;
+        place.served();
+        Ok(Hold::of_permit(permit))
+    }
+
+    fn refuse(&self, expected_wait: Duration) -> OverBudget {
+        self.0.refusals.fetch_add(1, Ordering::Relaxed);
+        // By half of the wait, the queue is short enough to be joined.
+        let retry_after = (expected_wait / 2).clamp(Duration::from_secs(1), WAIT_MAX / 2);
+        OverBudget {
+            capacity_mb: self.0.large.bytes.capacity() >> 20,
+            retry_after_ms: retry_after.as_millis() as u64,
+        }
+    }
+}

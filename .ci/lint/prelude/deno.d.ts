@@ -40,6 +40,12 @@ declare namespace Prelude {
     utf8Length: (text: string) => number;
   }
 
+  interface ListenerEntry {
+    type: string;
+    callback: object;
+    capture: boolean;
+  }
+
   interface Internal {
     addAbortAlgorithm: (signal: AbortSignal, owner: unknown, run: () => void) => void;
     removeAbortAlgorithm: (signal: AbortSignal, owner: unknown) => void;
@@ -47,7 +53,8 @@ declare namespace Prelude {
     blobs: any;
     /** The fields that the console shows for a web object: names or keys, alternating with values. */
     hookOf: (value: object) => { pairs: any[] | undefined; isMap: boolean; hasJson: boolean } | undefined;
-    listenersOf: (target: EventTarget) => { type: string; callback: unknown }[];
+    createListeners: () => object;
+    listenersOf: (target: EventTarget) => { all: () => ListenerEntry[] };
     modules: any;
     streams: any;
   }

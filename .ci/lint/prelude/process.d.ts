@@ -18,6 +18,9 @@ declare namespace Prelude {
     stopping: () => boolean;
   }
 
+  /** A queue whose entries before `start` have already run. */
+  type Batch<Entry> = Entry[] & { start?: number };
+
   interface Internal {
     inspect: (value: unknown, depth?: number, charsMax?: number) => string;
     process: any;
@@ -47,7 +50,7 @@ declare namespace Prelude {
     countImmediates: (change: number) => number;
     queueImmediate: (run: () => void, onDiscard: () => void) => void;
     /** Returns the entries of `batch` from `start` on, followed by those of `later`. */
-    requeue: <Entry>(batch: Entry[], start: number, later: Entry[]) => Entry[];
+    requeue: <Entry>(batch: Batch<Entry>, start: number, later: Entry[]) => Batch<Entry>;
 
     // messages/tasks
     createTask: (run: () => void) => object;

@@ -21,7 +21,7 @@ impl Evaluator<'_, '_, '_> {
             }
             self.checkpoint();
             self.state.uncaught.replace(None);
-            self.state.rejections.borrow_mut().clear();
+            self.state.rejections.take();
         }
         Prelude::end_loss_reports(self.scope);
     }

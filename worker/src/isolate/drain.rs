@@ -317,8 +317,8 @@ impl<'s> Evaluator<'_, 's, '_> {
         let ended = ended.collect::<Vec<_>>().join(", ");
         warnings.push(format!("still open, and ended with the run: {ended}"));
         self.checkpoint();
-        let uncaught = self.state.rejections.take().len();
-        if self.state.uncaught.take().is_some() || uncaught > 0 {
+        let has_rejection = !self.state.rejections.take().is_empty();
+        if self.state.uncaught.take().is_some() || has_rejection {
             warnings.push(
                 "a call was aborted when the run ended, and its error was not caught".to_owned(),
             );

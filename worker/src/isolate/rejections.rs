@@ -1,7 +1,5 @@
 //! Tracks unhandled promise rejections.
 
-use std::cell::RefCell;
-
 use super::run::Evaluator;
 use crate::run_state::{Rejection, State};
 
@@ -21,15 +19,13 @@ pub unsafe extern "C" fn on_promise_reject(message: v8::PromiseRejectMessage) {
                 reason: v8::Global::new(scope, reason),
                 context: v8::Global::new(scope, context),
             };
-            state.rejections.borrow_mut().push(entry);
+            state.rejections.borrow_mut().push(promise, entry);
         }
         v8::PromiseRejectEvent::PromiseHandlerAddedAfterReject => {
-            let mut rejections = state.rejections.borrow_mut();
-            let count = rejections.len();
-            rejections.retain(|known| known.promise != promise);
-            if rejections.len() == count {
+            let was_pending = state.rejections.borrow_mut().remove(promise);
+            if !was_pending {
                 let mut handled_late = state.handled_late.borrow_mut();
-                handled_late.push(v8::Global::new(scope, promise));
+                handled_late.push_back(v8::Global::new(scope, promise));
             }
         }
         _ => {}
@@ -43,7 +39,8 @@ impl<'s> Evaluator<'_, 's, '_> {
             if let Some(thrown) = self.state.uncaught.take() {
                 return Some(v8::Local::new(self.scope, thrown));
             }
-            if let Some(rejection) = first(&self.state.rejections) {
+            let oldest = self.state.rejections.borrow_mut().pop();
+            if let Some(rejection) = oldest {
                 let scope = &mut *self.scope;
                 let promise = v8::Local::new(scope, rejection.promise);
                 let reason = v8::Local::new(scope, rejection.reason);
@@ -58,7 +55,7 @@ impl<'s> Evaluator<'_, 's, '_> {
                     return Some(reason);
                 }
             } else {
-                let promise = first(&self.state.handled_late)?;
+                let promise = self.state.handled_late.borrow_mut().pop_front()?;
                 let promise = v8::Local::new(self.scope, promise);
                 self.prelude.dispatch_rejection_handled(self.scope, promise);
             }
@@ -66,9 +63,4 @@ impl<'s> Evaluator<'_, 's, '_> {
         }
         None
     }
-}
-
-fn first<T>(list: &RefCell<Vec<T>>) -> Option<T> {
-    let mut list = list.borrow_mut();
-    (!list.is_empty()).then(|| list.remove(0))
 }

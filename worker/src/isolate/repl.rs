@@ -79,8 +79,7 @@ impl<'s> Evaluator<'_, 's, '_> {
             Some(promise) => {
                 // `take_settled` handles this promise, so it must not count as unhandled in this run or a later one.
                 promise.mark_as_handled();
-                let mut rejections = self.state.rejections.borrow_mut();
-                rejections.retain(|known| known.promise != promise);
+                self.state.rejections.borrow_mut().remove(promise);
                 Evaluation::Begun(promise)
             }
             None => {

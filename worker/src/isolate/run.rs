@@ -212,7 +212,7 @@ impl<'s> Evaluator<'_, 's, '_> {
         self.reject_partial_load(&done);
         self.prelude.end_files(self.scope, files, &mut done);
         self.state.uncaught.replace(None);
-        self.state.rejections.borrow_mut().clear();
+        self.state.rejections.take();
         self.state.handled_late.borrow_mut().clear();
         done
     }

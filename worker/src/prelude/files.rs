@@ -20,7 +20,7 @@ pub static FILES: &[(&str, &str)] = files! {
     "console/format" "console/table" "console/console"
     "time/ticks" "time/timers" "time/immediates" "time/wait_async"
     "text/encoding" "text/base64" "text/url_search_params" "text/url" "text/locale"
-    "events/events" "events/abort" "events/global_scope"
+    "events/listeners" "events/events" "events/abort" "events/global_scope"
     "time/performance" "messages/transfer" "base/functions"
     "messages/tasks" "run/lifetime" "messages/handlers" "messages/message_event" "messages/message_port"
     "crypto/secrets" "crypto/bytes" "crypto/algorithms" "crypto/keys" "crypto/jwk" "crypto/key_pairs" "crypto/secret_keys" "crypto/curves"

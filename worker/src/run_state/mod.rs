@@ -5,8 +5,10 @@ mod cleanup;
 mod console;
 mod idle_time;
 mod paused_program;
+mod rejections;
 
 use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 use worker_protocol::{Fatal, FatalKind, from_worker};
@@ -15,15 +17,8 @@ pub use self::cleanup::{Cleanup, SavedOutcome};
 use self::console::ConsoleBuffer;
 use self::idle_time::IdleTime;
 pub use self::paused_program::PausedProgram;
+pub use self::rejections::{Rejection, Rejections};
 use crate::channel;
-
-/// A rejected promise without a handler.
-pub struct Rejection {
-    pub promise: v8::Global<v8::Promise>,
-    pub reason: v8::Global<v8::Value>,
-    /// The async context at the time of the rejection, in which the listeners run.
-    pub context: v8::Global<v8::Value>,
-}
 
 /// How `process.exit()` has ended a run.
 pub enum Exit {
@@ -44,9 +39,9 @@ pub struct State {
     /// Set from a call of `process.exit()` until the end of its run.
     pub exit: RefCell<Option<Exit>>,
     /// Rejected promises without a handler, in the order of their rejection.
-    pub rejections: RefCell<Vec<Rejection>>,
+    pub rejections: RefCell<Rejections>,
     /// Promises that received a handler after their rejection had been reported as unhandled.
-    pub handled_late: RefCell<Vec<v8::Global<v8::Promise>>>,
+    pub handled_late: RefCell<VecDeque<v8::Global<v8::Promise>>>,
     /// Suppresses console output during the warm-up.
     pub muted: Cell<bool>,
     /// Code in this heap has asked V8 to compile a WebAssembly module.

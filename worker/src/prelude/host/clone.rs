@@ -1,6 +1,7 @@
 //! Implements `structuredClone` with V8's value serializer.
 
 use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeSet;
 
 use v8::{ValueDeserializerHelper, ValueSerializerHelper};
 
@@ -226,6 +227,7 @@ fn transfer_list<'s>(
         return Ok(Vec::new());
     };
     let mut buffers: Vec<v8::Local<v8::ArrayBuffer>> = Vec::new();
+    let mut hashes = BTreeSet::new();
     for index in 0..list.length() {
         let item = list.get_index(scope, index);
         let buffer = item.and_then(|item| item.try_into().ok());
@@ -234,7 +236,7 @@ fn transfer_list<'s>(
         if buffer.was_detached() || !buffer.is_detachable() {
             return Err("an ArrayBuffer in the transfer list is detached already");
         }
-        if buffers.contains(&buffer) {
+        if !hashes.insert(buffer.get_identity_hash()) && buffers.contains(&buffer) {
             return Err("an ArrayBuffer appears twice in the transfer list");
         }
         buffers.push(buffer);

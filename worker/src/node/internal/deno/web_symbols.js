@@ -77,7 +77,7 @@ extend(EventTarget, {
   get [eventTargetData]() {
     /** @type {Record<string, { callback: unknown }[]>} */
     const listeners = Object.create(null);
-    const entries = listenersOf(this);
+    const entries = listenersOf(this).all();
     for (let i = 0; i < entries.length; i++) {
       const { type, callback } = entries[i];
       listeners[type] ??= [];

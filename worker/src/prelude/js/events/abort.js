@@ -1,6 +1,7 @@
 // AbortController and AbortSignal.
 
 const {
+  Map, MapIteratorPrototypeNext, MapPrototypeDelete, MapPrototypeGetSize, MapPrototypeSet, MapPrototypeValues,
   Number, ReflectApply, ReflectConstruct, Set, SetPrototypeAdd, SetPrototypeDelete,
   Stamp, SymbolIterator, TypeError, WeakRef, WeakRefPrototypeDeref, defineGlobal, iterate, list,
   requireArguments, webidlInterface,
@@ -18,8 +19,8 @@ class State extends Stamp {
   #reason = undefined;
   #onabort = null;
   #onabortEntry = undefined;
-  // Each a pair: the owner, by which it is taken away again, and the function.
-  #algorithms = list();
+  // A map from owners to the functions that run on abort, oldest first. `undefined` while there are none.
+  #algorithms = undefined;
   // The signals that a dependent one (AbortSignal.any) follows; it is followed by weak references,
   // for a signal that lives long may have many followers that nobody knows any more.
   #sources = list();
@@ -66,34 +67,26 @@ class State extends Stamp {
         },
       };
       signal.#onabortEntry = entry;
-      listeners[listeners.length] = entry;
+      listeners.add(entry);
     } else if (!isCallable && signal.#onabortEntry !== undefined) {
       const entry = signal.#onabortEntry;
       signal.#onabortEntry = undefined;
       entry.removed = true;
-      const { listeners } = entry;
-      let at = 0;
-      for (let i = 0; i < listeners.length; i++) {
-        if (listeners[i] !== entry) listeners[at++] = listeners[i];
-      }
-      listeners.length = at;
+      entry.listeners.remove(entry);
     }
     State.holdWhileHeard(signal);
   }
 
   static addAlgorithm(signal, owner, run) {
     if (signal.#aborted) return;
-    const algorithms = signal.#algorithms;
-    algorithms[algorithms.length] = { owner, run };
+    MapPrototypeSet((signal.#algorithms ??= new Map()), owner, run);
     State.holdWhileHeard(signal);
   }
   static removeAlgorithm(signal, owner) {
     const algorithms = signal.#algorithms;
-    let at = 0;
-    for (let i = 0; i < algorithms.length; i++) {
-      if (algorithms[i].owner !== owner) algorithms[at++] = algorithms[i];
-    }
-    algorithms.length = at;
+    if (algorithms === undefined) return;
+    MapPrototypeDelete(algorithms, owner);
+    if (MapPrototypeGetSize(algorithms) === 0) signal.#algorithms = undefined;
     State.holdWhileHeard(signal);
   }
 
@@ -101,7 +94,7 @@ class State extends Stamp {
   static holdWhileHeard(signal) {
     const sources = signal.#sources;
     if (sources.length === 0) return;
-    const heard = listenersOf(signal).length > 0 || signal.#algorithms.length > 0;
+    const heard = !listenersOf(signal).isEmpty() || signal.#algorithms !== undefined;
     for (let i = 0; i < sources.length; i++) {
       const source = sources[i];
       if (heard) {
@@ -115,9 +108,10 @@ class State extends Stamp {
 
   static follow(signal, source) {
     const sources = signal.#sources;
-    for (let i = 0; i < sources.length; i++) if (sources[i] === source) return;
-    sources[sources.length] = source;
     const followers = source.#followers;
+    // A signal follows all its sources at once, so it is the newest follower of one that is listed twice.
+    if (followers.length > 0 && WeakRefPrototypeDeref(followers[followers.length - 1]) === signal) return;
+    sources[sources.length] = source;
     followers[followers.length] = new WeakRef(signal);
     if (followers.length < 2 * source.#followersSwept) return;
     let at = 0;
@@ -161,8 +155,11 @@ class State extends Stamp {
   }
   static announce(signal) {
     const algorithms = signal.#algorithms;
-    signal.#algorithms = list();
-    for (let i = 0; i < algorithms.length; i++) algorithms[i].run();
+    signal.#algorithms = undefined;
+    if (algorithms !== undefined) {
+      const runs = MapPrototypeValues(algorithms);
+      for (let step = MapIteratorPrototypeNext(runs); !step.done; step = MapIteratorPrototypeNext(runs)) step.value();
+    }
     fire(signal, "abort");
   }
 }

@@ -4,7 +4,7 @@ const {
   ObjectDefineProperty, ReflectApply, ReflectConstruct, ReflectGetOwnPropertyDescriptor, TypeError,
   defineGlobal, globalThis, list, requireArguments, requireDictionary, uncurryThis, webidlInterface,
 } = internal.primordials;
-const { inspectHooks, platformObjects, shownAs } = internal;
+const { createListeners, inspectHooks, platformObjects, shownAs } = internal;
 const { recordClockRead, untrackedNowMs } = host;
 
 const AT_TARGET = 2;
@@ -184,12 +184,7 @@ const flattenCapture = (options) => {
 const removeListener = (entry) => {
   if (entry.removed) return;
   entry.removed = true;
-  const { listeners } = entry;
-  let at = 0;
-  for (let i = 0; i < listeners.length; i++) {
-    if (listeners[i] !== entry) listeners[at++] = listeners[i];
-  }
-  listeners.length = at;
+  entry.listeners.remove(entry);
   if (entry.signal !== undefined) internal.removeAbortAlgorithm(entry.signal, entry);
   if (entry.onRemoved !== undefined) entry.onRemoved();
 };
@@ -221,19 +216,11 @@ const dispatch = (target, event, state) => {
   state.phase = AT_TARGET;
   const listeners = listenersOf(target);
   // At the target, listeners that capture come first; a stop in their pass ends the other one.
-  for (let pass = 0; pass < 2 && !state.stopped; pass++) {
-    let chosen;
-    for (let i = 0; i < listeners.length; i++) {
-      const entry = listeners[i];
-      const isChosen = entry.type === state.type && entry.capture === (pass === 0);
-      if (!isChosen) continue;
-      chosen ??= list();
-      chosen[chosen.length] = entry;
-    }
-    if (chosen === undefined) continue;
+  for (let pass = 0; pass < 2 && !state.stopped && listeners.count(state.type) > 0; pass++) {
+    const chosen = listeners.ofType(state.type);
     for (let i = 0; i < chosen.length && !state.stoppedNow; i++) {
       const entry = chosen[i];
-      if (entry.removed) continue;
+      if (entry.removed || entry.capture !== (pass === 0)) continue;
       if (entry.once) removeListener(entry);
       callListener(event, state, entry, target);
     }
@@ -244,12 +231,12 @@ const dispatch = (target, event, state) => {
   return !state.canceled;
 };
 
-const globalListeners = list();
+const globalListeners = createListeners();
 // A function of the global object can be called without it.
 const orGlobal = (target) => (target === undefined || target === null ? globalThis : target);
 
 class EventTarget {
-  #listeners = list();
+  #listeners = createListeners();
 
   static {
     listenersOf = (target) => (target === globalThis ? globalListeners : target.#listeners);
@@ -284,12 +271,8 @@ class EventTarget {
     }
     if (entry.signal !== undefined && internal.isAborted(entry.signal)) return;
     if (callback === null || callback === undefined) return;
-    for (let i = 0; i < listeners.length; i++) {
-      const other = listeners[i];
-      const isSame = other.type === name && other.callback === callback;
-      if (isSame && other.capture === entry.capture) return;
-    }
-    listeners[listeners.length] = entry;
+    if (listeners.find(name, callback, entry.capture) !== undefined) return;
+    listeners.add(entry);
     if (entry.signal !== undefined) {
       internal.addAbortAlgorithm(entry.signal, entry, () => removeListener(entry));
     }
@@ -303,13 +286,8 @@ class EventTarget {
     requireArguments(arguments.length, 2, "EventTarget.removeEventListener");
     const name = `${type}`;
     const capture = flattenCapture(options);
-    for (let i = 0; i < listeners.length; i++) {
-      const entry = listeners[i];
-      if (entry.type === name && entry.callback === callback && entry.capture === capture) {
-        removeListener(entry);
-        return;
-      }
-    }
+    const entry = isObject(callback) ? listeners.find(name, callback, capture) : undefined;
+    if (entry !== undefined) removeListener(entry);
   }
   dispatchEvent(event) {
     const target = orGlobal(this);

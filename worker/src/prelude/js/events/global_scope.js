@@ -108,7 +108,6 @@ defineGlobal("PromiseRejectionEvent", PromiseRejectionEvent);
 
 // Listeners that call what `onerror` and its kin are by then. These are plain variables: code that uses such a name for
 // something else finds there what it has put there.
-const handlers = { __proto__: null };
 const globalListeners = listenersOf(globalThis);
 
 /**
@@ -138,11 +137,10 @@ const addHandler = (type) => {
     // HTML has it so: `true` takes care of an error, `false` of anything else.
     if (result === isError) preventDefault(event);
   };
-  handlers[type] = callback;
-  globalListeners[globalListeners.length] = {
+  globalListeners.add({
     type, callback, capture: false, once: false, passive: false, signal: undefined,
     listeners: globalListeners, removed: false, onRemoved: undefined,
-  };
+  });
   defineGlobal(name, null);
 };
 addHandler("error");
@@ -150,16 +148,10 @@ addHandler("unhandledrejection");
 addHandler("rejectionhandled");
 
 /**
- * Whether there is anybody to tell.
+ * Whether there is anybody to tell. The first listener of each type is that of `addHandler`.
  * @param {string} type
  */
-const isHeard = (type) => {
-  for (let i = 0; i < globalListeners.length; i++) {
-    const entry = globalListeners[i];
-    if (entry.type === type && entry.callback !== handlers[type]) return true;
-  }
-  return handlerIn(`on${type}`) !== undefined;
-};
+const isHeard = (type) => globalListeners.count(type) > 1 || handlerIn(`on${type}`) !== undefined;
 
 const errorEvent = (error) => {
   const told = uncaughtMessage(error);

@@ -13,7 +13,7 @@ const LIKE_A_TIMER = 2 | 4;
  * @typedef {{ run: () => void, isQueued: boolean, isCleanup: boolean }} Task
  */
 
-/** @type {Task[]} */
+/** @type {Prelude.Batch<Task>} */
 let queue = list();
 
 /**
@@ -39,7 +39,7 @@ const runTasks = () => {
   const tasks = queue;
   // What these tasks queue comes after the timers that are due by then.
   queue = list();
-  for (let i = 0; i < tasks.length; i++) {
+  for (let i = tasks.start ?? 0; i < tasks.length; i++) {
     // A listener may still handle the rejection that stops the loop, so the remaining tasks keep their places.
     if (stopping()) {
       queue = internal.requeue(tasks, i, queue);
@@ -66,14 +66,14 @@ internal.pending = () => pending() | (queue.length > 0 ? LIKE_A_TIMER : 0);
 // A run that failed may have left some.
 internal.clearTimers = () => {
   clearTimers();
-  for (let i = 0; i < queue.length; i++) queue[i].isQueued = false;
+  for (let i = queue.start ?? 0; i < queue.length; i++) queue[i].isQueued = false;
   queue = list();
 };
 pauseHooks[pauseHooks.length] = () => {
   const aside = queue;
   queue = list();
-  for (let i = 0; i < aside.length; i++) aside[i].isQueued = false;
+  for (let i = aside.start ?? 0; i < aside.length; i++) aside[i].isQueued = false;
   return () => {
-    for (let i = 0; i < aside.length; i++) enqueue(aside[i], aside[i].isCleanup);
+    for (let i = aside.start ?? 0; i < aside.length; i++) enqueue(aside[i], aside[i].isCleanup);
   };
 };

@@ -1,7 +1,7 @@
 // What goes along with a message, and is gone from where it was. V8 moves ArrayBuffers; objects of the prelude that can
 // move are known by a `Mover` each. `structuredClone` takes the function of the host from here.
 
-const { list } = internal.primordials;
+const { Map, MapPrototypeGet, MapPrototypeHas, MapPrototypeSet, list } = internal.primordials;
 const { structuredClone: hostClone } = host;
 
 /**
@@ -24,16 +24,12 @@ const moverOf = (object) => {
 
 /**
  * What moves with the clone that is under way. A getter in what is cloned can make another one.
- * @type {{ from: object, to: object, mover: Mover }[] | undefined}
+ * @type {Map<object, object> | undefined}
  */
 let moving = undefined;
 
 /** What stands for an object in the clone that is under way. @returns {object | undefined} */
-internal.movedTo = (object) => {
-  if (moving === undefined) return undefined;
-  for (let i = 0; i < moving.length; i++) if (moving[i].from === object) return moving[i].to;
-  return undefined;
-};
+internal.movedTo = (object) => (moving === undefined ? undefined : MapPrototypeGet(moving, object));
 
 const requireAttached = (moves) => {
   for (let i = 0; i < moves.length; i++) {
@@ -52,6 +48,7 @@ const requireAttached = (moves) => {
 internal.cloneAndMove = (value, transfer) => {
   const buffers = list();
   const moves = list();
+  const replacements = new Map();
   for (let i = 0; transfer !== undefined && i < transfer.length; i++) {
     const from = transfer[i];
     const mover = moverOf(from);
@@ -59,14 +56,14 @@ internal.cloneAndMove = (value, transfer) => {
       buffers[buffers.length] = from;
       continue;
     }
-    for (let j = 0; j < moves.length; j++) {
-      if (moves[j].from === from) throw internal.dataCloneError("an object appears twice in the transfer list");
-    }
-    moves[moves.length] = { from, to: mover.create(), mover };
+    if (MapPrototypeHas(replacements, from)) throw internal.dataCloneError("an object appears twice in the transfer list");
+    const to = mover.create();
+    MapPrototypeSet(replacements, from, to);
+    moves[moves.length] = { from, to, mover };
   }
   requireAttached(moves);
   const outer = moving;
-  moving = moves;
+  moving = replacements;
   let copy;
   try {
     copy = hostClone(value, buffers);

@@ -9,7 +9,7 @@ const { asyncContext, setAsyncContext, shared, stopping } = host;
 const KEEPS_RUN_ALIVE = 2;
 const HAS_TIMER = 4;
 
-/** @type {{ run: () => void, onDiscard: () => void, context: unknown }[]} */
+/** @type {Prelude.Batch<{ run: () => void, onDiscard: () => void, context: unknown }>} */
 let queue = list();
 /** The number of immediates that keep the run alive. The others run only if the loop turns for another reason. */
 let referenced = 0;
@@ -21,8 +21,11 @@ internal.queueImmediate = (run, onDiscard) => {
 internal.countImmediates = (change) => (referenced += change);
 
 internal.requeue = (batch, start, later) => {
-  const merged = list();
-  for (let i = start; i < batch.length; i++) merged[merged.length] = batch[i];
+  // Every entry may stop the loop, so the remaining ones are copied only once half of the batch has run.
+  const isCopied = 2 * start >= batch.length;
+  const merged = isCopied ? list() : batch;
+  if (isCopied) for (let i = start; i < batch.length; i++) merged[merged.length] = batch[i];
+  else batch.start = start;
   for (let i = 0; i < later.length; i++) merged[merged.length] = later[i];
   return merged;
 };
@@ -30,7 +33,7 @@ internal.requeue = (batch, start, later) => {
 const runImmediates = () => {
   const batch = queue;
   queue = list();
-  for (let i = 0; i < batch.length; i++) {
+  for (let i = batch.start ?? 0; i < batch.length; i++) {
     // A listener may still handle the rejection that stops the loop.
     if (stopping()) {
       queue = internal.requeue(batch, i, queue);
@@ -63,7 +66,7 @@ internal.clearTimers = () => {
   if (queue.length === 0) return;
   const dropped = queue;
   queue = list();
-  for (let i = 0; i < dropped.length; i++) {
+  for (let i = dropped.start ?? 0; i < dropped.length; i++) {
     try {
       dropped[i].onDiscard();
     } catch {

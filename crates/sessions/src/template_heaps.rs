@@ -1,5 +1,6 @@
 //! Resolves template names, and handles the sessions and heaps that descend from a template.
 
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use base::erased::boxed;
@@ -292,22 +293,42 @@ impl Inner {
     }
 
     /// Updates what a process knows about its template. Its heap may have become one since the last run.
+    ///
+    /// A commit inherits its parent's template, so this reads a commit only after the templates have changed.
     pub(super) async fn sync_with_template(&self, process: &mut WarmProcess) -> Result<(), Error> {
+        // Taken before the commit is read, so that a change in between is noticed by the next run.
+        let templates = self.cluster.state().templates();
+        if process.synced_templates.as_ptr() == Arc::as_ptr(&templates) {
+            return Ok(());
+        }
+        let is_empty = process.session.state() == HeapId::state(None);
+        process.synced_templates = match is_empty || Box::pin(self.read_template(process)).await? {
+            true => Arc::downgrade(&templates),
+            false => Weak::new(),
+        };
+        Ok(())
+    }
+
+    /// Applies the template in the commit of the process's heap. Returns false if the next run must do so again.
+    async fn read_template(&self, process: &mut WarmProcess) -> Result<bool, Error> {
         let heap = HeapId(process.session.state().0);
         // A commit that this node has not applied yet has the same template as the one before it.
-        if let Some(commit) = self.cluster.state().commit(&heap.0).await?
-            && let Some(base) = commit.template
-        {
-            process.template_bytes = base.memory_bytes;
-            if base.heap_id == heap.0 {
-                process.chain = Chain::default();
-                // An idle process keeps the file mapped, so that the next session or task needs no restore.
-                if self.warm.mapped.get(heap).is_some() {
-                    Box::pin(self.keep_warm(heap)).await?;
-                }
-            }
+        let Some(commit) = self.cluster.state().commit(&heap.0).await? else {
+            return Ok(false);
+        };
+        let Some(base) = commit.template else {
+            return Ok(true);
+        };
+        process.template_bytes = base.memory_bytes;
+        if base.heap_id != heap.0 {
+            return Ok(true);
         }
-        Ok(())
+        process.chain = Chain::default();
+        // An idle process keeps the file mapped, so that the next session or task needs no restore.
+        if self.warm.mapped.get(heap).is_some() {
+            Box::pin(self.keep_warm(heap)).await?;
+        }
+        Ok(false)
     }
 
     /// Leaves an idle process of `heap` among the warm ones, and returns what the heap adds to the base image.

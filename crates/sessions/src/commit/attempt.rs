@@ -1,7 +1,7 @@
 //! A finished run on its way to being committed or discarded.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use common::fair_semaphore::FairPermit;
@@ -229,6 +229,10 @@ impl Attempt {
                 });
             }
         };
+        // The heap of a replay may be marked as a template's afterwards, while the templates stay the same.
+        if run.is_replay {
+            process.synced_templates = Weak::new();
+        }
         state.process = Some(process);
         Ok((outcome, lock, state))
     }

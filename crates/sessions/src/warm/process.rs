@@ -1,7 +1,8 @@
 //! A warm process, and the accounting of its memory.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
+use cluster::state::TemplateIndex;
 use common::caller::Owner;
 use supervisor::session::{RemapUrgency, Session};
 
@@ -22,6 +23,8 @@ pub struct WarmProcess {
     pub chain: Chain,
     /// The memory of the template that the state descends from.
     pub template_bytes: u64,
+    /// `template_bytes` also holds for the process's later heaps while these are the cluster's templates.
+    pub synced_templates: Weak<TemplateIndex>,
     /// The template that this process was kept warm for.
     pub template_heap: Option<HeapId>,
     /// The owner of its last run, or `admin` if it has had none.
@@ -42,6 +45,7 @@ impl WarmPool {
             chain,
             inspected_heap: None,
             template_bytes: 0,
+            synced_templates: Weak::new(),
             template_heap: None,
             owner: Owner::default(),
             idle: None,

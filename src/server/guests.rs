@@ -5,11 +5,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::erased;
 use service::Services;
 use tokio::net::{UnixListener, UnixStream};
-use tokio::sync::Semaphore;
-use tokio::task::JoinHandle;
+use tokio::sync::{Semaphore, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -29,7 +27,7 @@ pub(super) struct Guests {
     stopping: CancellationToken,
     closing: CancellationToken,
     served: TaskTracker,
-    door: JoinHandle<UnixListener>,
+    door: oneshot::Receiver<UnixListener>,
 }
 
 impl Guests {
@@ -37,18 +35,23 @@ impl Guests {
     pub fn start(listener: UnixListener, node: Services) -> Self {
         let (stopping, closing) = (CancellationToken::new(), CancellationToken::new());
         let served = TaskTracker::new();
-        let door = GuestAcceptor {
+        let jobs = node.cluster.jobs().clone();
+        let acceptor = GuestAcceptor {
             listener,
             node,
             stopping: stopping.clone(),
             closing: closing.clone(),
             served: served.clone(),
         };
+        let (sender, door) = oneshot::channel();
+        jobs.spawn("guest listener", async move {
+            drop(sender.send(acceptor.accept_loop().await));
+        });
         Self {
             stopping,
             closing,
             served,
-            door: erased::spawn(door.accept_loop()),
+            door,
         }
     }
 

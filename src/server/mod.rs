@@ -25,6 +25,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use axum::Router;
 use base::erased;
+use base::jobs::Jobs;
 use base::tls::HttpCertificate;
 use common::config::Config;
 use service::Services;
@@ -107,6 +108,7 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     let connections = Connections {
         scheme: services.config.http.scheme(),
         certificate,
+        jobs: services.cluster.jobs().clone(),
         open: TaskTracker::new(),
         closing: CancellationToken::new(),
     };
@@ -200,6 +202,7 @@ async fn drain(services: &Services, timeout: Duration) -> usize {
 struct Connections {
     scheme: &'static str,
     certificate: Option<HttpCertificate>,
+    jobs: Jobs,
     open: TaskTracker,
     closing: CancellationToken,
 }
@@ -217,13 +220,9 @@ impl Connections {
         };
         announce(name, self.scheme, listener.local_addr()?);
         let (closing, open) = (self.closing.clone(), self.open.clone());
-        self.open.spawn(listener::serve(
-            listener,
-            self.certificate.clone(),
-            routes(),
-            closing,
-            open,
-        ));
+        let accept = listener::serve(listener, self.certificate.clone(), routes(), closing, open);
+        self.jobs
+            .spawn("HTTP listener", self.open.track_future(accept));
         Ok(())
     }
 

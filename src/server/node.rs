@@ -220,7 +220,7 @@ fn start_python(jobs: &Jobs, services: &Services) {
     ) else {
         return PythonSetup::withdraw(jobs, services.ready.clone(), services.cluster.clone());
     };
-    setup.enable_bytecode(services.workers.clone(), services.executions.runs());
+    setup.enable_bytecode(jobs, services.workers.clone(), services.executions.runs());
     match services.sessions.clone() {
         Some(sessions) => setup.start(
             jobs,

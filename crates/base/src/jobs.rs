@@ -1,7 +1,7 @@
 //! Background loops that live as long as the node.
 
 use std::any::Any;
-use std::panic::AssertUnwindSafe;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures::FutureExt as _;
@@ -11,11 +11,24 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::erased;
 
 /// A group of named jobs, which stop together. Cheap to clone; dropping the last clone aborts them.
+///
+/// The default group is for a component that starts before its node, or without one. See [`Self::report_to`].
 #[derive(Clone)]
 pub struct Jobs {
     /// In the order of their start, or `None` once the group is stopped.
     running: Arc<Mutex<Option<Vec<AbortOnDropHandle<()>>>>>,
-    on_panic: Arc<dyn Fn(JobPanic) + Send + Sync>,
+    reporter: Reporter,
+}
+
+/// Where the panics of related groups go.
+#[derive(Clone, Default)]
+struct Reporter(Arc<Mutex<ReporterState>>);
+
+#[derive(Default)]
+struct ReporterState {
+    on_panic: Option<Arc<dyn Fn(JobPanic) + Send + Sync>>,
+    /// The first panic from before `on_panic` was set.
+    unreported: Option<JobPanic>,
 }
 
 /// A job has panicked, so its work is no longer done.
@@ -28,21 +41,51 @@ pub struct JobPanic {
     pub message: String,
 }
 
+impl Default for Jobs {
+    fn default() -> Self {
+        Self::with_reporter(Reporter::default())
+    }
+}
+
 impl Jobs {
     /// Creates an empty group. `on_panic` should stop the node, which must not look healthy without one of its jobs.
     pub fn new(on_panic: impl Fn(JobPanic) + Send + Sync + 'static) -> Self {
-        Self {
-            running: Arc::new(Mutex::new(Some(Vec::new()))),
-            on_panic: Arc::new(on_panic),
-        }
+        let jobs = Self::default();
+        jobs.reporter.set_handler(Arc::new(on_panic));
+        jobs
     }
 
     /// Creates another group that reports panics in the same way, for jobs that must stop at another time.
     #[must_use]
     pub fn new_group(&self) -> Self {
+        Self::with_reporter(self.reporter.clone())
+    }
+
+    fn with_reporter(reporter: Reporter) -> Self {
         Self {
             running: Arc::new(Mutex::new(Some(Vec::new()))),
-            on_panic: Arc::clone(&self.on_panic),
+            reporter,
+        }
+    }
+
+    /// Reports this group's panics as `node` does its own, including one that has already happened.
+    pub fn report_to(&self, node: &Self) {
+        let node = node.reporter.clone();
+        self.reporter
+            .set_handler(Arc::new(move |panic| node.report(panic)));
+    }
+
+    /// Wraps a loop that needs a thread of its own, so that its panic is reported. The group cannot stop it.
+    pub fn supervise_thread<Job: FnOnce()>(
+        &self,
+        name: &'static str,
+        job: Job,
+    ) -> impl FnOnce() + use<Job> {
+        let reporter = self.reporter.clone();
+        move || {
+            if let Err(payload) = catch_unwind(AssertUnwindSafe(job)) {
+                reporter.report(JobPanic::new(name, &*payload));
+            }
         }
     }
 
@@ -52,11 +95,10 @@ impl Jobs {
     }
 
     fn spawn_boxed(&self, name: &'static str, job: BoxFuture<'static, ()>) {
-        let on_panic = Arc::clone(&self.on_panic);
+        let reporter = self.reporter.clone();
         let supervised = async move {
             if let Err(payload) = AssertUnwindSafe(job).catch_unwind().await {
-                let message = panic_message(&*payload).to_owned();
-                on_panic(JobPanic { name, message });
+                reporter.report(JobPanic::new(name, &*payload));
             }
         };
         if let Some(running) = &mut *self.running() {
@@ -80,10 +122,39 @@ impl Jobs {
     }
 }
 
-fn panic_message(payload: &(dyn Any + Send)) -> &str {
-    let formatted = payload.downcast_ref::<String>().map(String::as_str);
-    let literal = payload.downcast_ref::<&str>().copied();
-    formatted.or(literal).unwrap_or("no message")
+impl Reporter {
+    fn set_handler(&self, on_panic: Arc<dyn Fn(JobPanic) + Send + Sync>) {
+        let mut state = self.state();
+        state.on_panic = Some(on_panic);
+        let unreported = state.unreported.take();
+        drop(state);
+        if let Some(panic) = unreported {
+            self.report(panic);
+        }
+    }
+
+    fn report(&self, panic: JobPanic) {
+        let mut state = self.state();
+        let Some(on_panic) = state.on_panic.clone() else {
+            state.unreported.get_or_insert(panic);
+            return;
+        };
+        drop(state);
+        on_panic(panic);
+    }
+
+    fn state(&self) -> MutexGuard<'_, ReporterState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl JobPanic {
+    fn new(name: &'static str, payload: &(dyn Any + Send)) -> Self {
+        let formatted = payload.downcast_ref::<String>().map(String::as_str);
+        let literal = payload.downcast_ref::<&str>().copied();
+        let message = formatted.or(literal).unwrap_or("no message").to_owned();
+        Self { name, message }
+    }
 }
 
 #[cfg(test)]
@@ -138,5 +209,20 @@ mod tests {
         );
         jobs.stop().await;
         assert!(panics.is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_group_that_starts_before_its_node_reports_earlier_and_later_panics() {
+        let (sender, mut panics) = mpsc::channel(4);
+        let node = Jobs::new(move |panic| sender.try_send(panic).unwrap());
+        let early = Jobs::default();
+        let thread = std::thread::spawn(early.supervise_thread("thread", || panic!("first")));
+        thread.join().unwrap();
+        early.report_to(&node);
+        early.spawn("task", async { panic!("second") });
+        for expected in [("thread", "first"), ("task", "second")] {
+            let panic = panics.recv().await.unwrap();
+            assert_eq!((panic.name, panic.message.as_str()), expected);
+        }
     }
 }

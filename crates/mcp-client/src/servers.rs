@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use base::erased::TrackerExt as _;
+use base::jobs::Jobs;
 use bytes::Bytes;
 use cluster::node::Cluster;
 use common::caller::{Owner, Role};
@@ -14,6 +14,7 @@ use common::net::authorities::{CaFileError, read_ca_file};
 use common::net::http_client::HttpClient;
 use common::net::proxy::Proxies;
 use egress::{Egress, TaskLease};
+use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -37,6 +38,7 @@ struct Inner {
     servers: Vec<Arc<Server>>,
     host: Arc<Host>,
     pool: Arc<Pool>,
+    jobs: Jobs,
 }
 
 impl McpServers {
@@ -63,17 +65,25 @@ impl McpServers {
         let servers = servers.map(|config| Arc::new(Server::new(config, Arc::clone(&host))));
         let servers: Vec<_> = servers.collect();
         let pool = Arc::new(Pool::default());
+        let jobs = Jobs::default();
         if !servers.is_empty() {
             let closing = close_idle(Arc::clone(&pool), host.limits.idle_timeout);
             let closing = host.stop.clone().run_until_cancelled_owned(closing);
-            host.tasks.spawn_boxed(closing);
+            let closing = host.tasks.track_future(closing.map(drop));
+            jobs.spawn("idle MCP servers", closing);
         }
         Ok(Self(Arc::new(Inner {
             config: config.tools.clone(),
             servers,
             host,
             pool,
+            jobs,
         })))
+    }
+
+    /// The loop that closes idle connections.
+    pub fn jobs(&self) -> &Jobs {
+        &self.0.jobs
     }
 
     /// Enables OAuth logins, which the cluster stores.

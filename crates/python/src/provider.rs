@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use base::jobs::Jobs;
 use futures::future::BoxFuture;
 use runs::workspace::{Failure, PythonSource, Workspace};
 use serde::Deserialize;
@@ -77,9 +78,9 @@ impl Provider {
         }
     }
 
-    pub fn enable_bytecode(&self, workers: Workers, largest_limits: RunLimits) {
+    pub fn enable_bytecode(&self, jobs: &Jobs, workers: Workers, largest_limits: RunLimits) {
         self.bytecode.get_or_init(|| {
-            BytecodeCache::start(Arc::clone(&self.sources), workers, largest_limits)
+            BytecodeCache::start(jobs, Arc::clone(&self.sources), workers, largest_limits)
         });
     }
 

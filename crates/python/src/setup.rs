@@ -80,9 +80,9 @@ impl PythonSetup {
 
     /// Compiles each package in the background after its first use, so that later imports are faster. That pays only in a
     /// process that executes several runs.
-    pub fn enable_bytecode(&self, workers: supervisor::Workers, runs: &Runs) {
+    pub fn enable_bytecode(&self, jobs: &Jobs, workers: supervisor::Workers, runs: &Runs) {
         self.provider
-            .enable_bytecode(workers, runs.largest_limits());
+            .enable_bytecode(jobs, workers, runs.largest_limits());
     }
 
     /// Tells the cluster that this node no longer has Python, if it once had.

@@ -182,6 +182,9 @@ impl Services {
         );
         let memory = MemoryBudget::start(config.run.memory);
         let in_flight = memory.in_flight().clone();
+        for jobs in [workers.jobs(), mcp_servers.jobs(), memory.jobs()] {
+            jobs.report_to(cluster.jobs());
+        }
         let sessions = match config.sessions.off {
             true => None,
             false => Some(Sessions::new(
@@ -199,10 +202,13 @@ impl Services {
         let new_packages = {
             let egress = egress.clone();
             let kept_by = kept_by.clone();
-            let workers = workers.clone();
+            let (jobs, workers) = (cluster.jobs().clone(), workers.clone());
             move |config: &Config| {
-                Packages::new(config, &egress, kept_by.clone())
-                    .prepared_by(workers.clone(), default_limits(&config.run))
+                Packages::new(config, &egress, kept_by.clone()).prepared_by(
+                    &jobs,
+                    workers.clone(),
+                    default_limits(&config.run),
+                )
             }
         };
         let packages = new_packages(&config);

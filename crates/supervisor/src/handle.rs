@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use base::erased::boxed;
+use base::jobs::Jobs;
 use rustix::process::Pid;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -129,6 +130,11 @@ impl Workers {
         Ok(Self {
             inner: Arc::new(inner),
         })
+    }
+
+    /// The loops that fork processes.
+    pub fn jobs(&self) -> &Jobs {
+        &self.inner.supply.jobs
     }
 
     /// Runs code in a dedicated process.

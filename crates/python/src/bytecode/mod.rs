@@ -9,7 +9,8 @@ use std::io::{self, Cursor};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use base::erased::{self, boxed, spawn_blocking};
+use base::erased::{boxed, spawn_blocking};
+use base::jobs::Jobs;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use common::config::PYODIDE_VERSION;
@@ -128,8 +129,13 @@ impl SourceArchive {
 }
 
 impl BytecodeCache {
-    /// Requires a tokio runtime. No process starts before the first job.
-    pub fn start(sources: Arc<Sources>, workers: Workers, largest_limits: RunLimits) -> Self {
+    /// No process starts before the first job.
+    pub fn start(
+        node: &Jobs,
+        sources: Arc<Sources>,
+        workers: Workers,
+        largest_limits: RunLimits,
+    ) -> Self {
         let bytes_max = sources.config.downloads.cache_bytes_max / 4;
         let store = Arc::new(Store {
             sources,
@@ -138,7 +144,10 @@ impl BytecodeCache {
         });
         let (jobs, queue) = mpsc::channel(JOBS_MAX);
         let compiler = Compiler::new(workers, largest_limits);
-        erased::spawn(Arc::clone(&store).compile_all(queue, compiler));
+        node.spawn(
+            "Python bytecode",
+            Arc::clone(&store).compile_all(queue, compiler),
+        );
         Self { store, jobs }
     }
 

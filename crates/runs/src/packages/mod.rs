@@ -38,6 +38,7 @@ mod yaml;
 
 use std::sync::Arc;
 
+use base::jobs::Jobs;
 use bytes::Bytes;
 use cluster::node::Cluster;
 use common::caller::Owner;
@@ -90,14 +91,14 @@ impl Packages {
 
     /// Enables prepared imports, built by runs with `limits`. This only helps a process that executes several runs.
     #[must_use]
-    pub fn prepared_by(mut self, workers: Workers, limits: RunLimits) -> Self {
+    pub fn prepared_by(mut self, jobs: &Jobs, workers: Workers, limits: RunLimits) -> Self {
         let bytes_max = self
             .registry
             .as_ref()
             .map(|it| it.config.cache_bytes_max / 4);
         self.prepared = bytes_max
             .filter(|it| *it > 0)
-            .map(|it| Arc::new(PreparedImports::start(workers, limits, it)));
+            .map(|it| Arc::new(PreparedImports::start(jobs, workers, limits, it)));
         self
     }
 }

@@ -9,7 +9,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use base::erased;
+use base::jobs::Jobs;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -64,8 +64,8 @@ struct PrepareHost {
 }
 
 impl PreparedImports {
-    /// Starts a cache of `bytes_max` whose bundles are built by runs with `limits`. Requires a tokio runtime.
-    pub fn start(workers: Workers, limits: RunLimits, bytes_max: u64) -> Self {
+    /// Starts a cache of `bytes_max` whose bundles are built by runs with `limits`.
+    pub fn start(node: &Jobs, workers: Workers, limits: RunLimits, bytes_max: u64) -> Self {
         let kept = Arc::new(Cache::new(bytes_max));
         let (jobs, waiting) = mpsc::channel(WAITING_MAX);
         let limits = RunLimits {
@@ -74,13 +74,8 @@ impl PreparedImports {
         };
         // Prevent a single bundle from evicting all the others.
         let each_max = BYTES_MAX.min(bytes_max / 2);
-        erased::spawn(prepare_loop(
-            waiting,
-            workers,
-            limits,
-            Arc::clone(&kept),
-            each_max,
-        ));
+        let preparations = prepare_loop(waiting, workers, limits, Arc::clone(&kept), each_max);
+        node.spawn("prepared imports", preparations);
         Self { kept, jobs }
     }
 

@@ -95,6 +95,7 @@ impl Engines {
         let adopted = self.0.adopted.get_or_try_init(|| async {
             let record = self.0.cluster.state().engine(&id.0).await?;
             let workers = Workers::start(self.load(id, record).await?, self.0.options).await?;
+            workers.jobs().report_to(self.0.cluster.jobs());
             self.0.cluster.set_adopted_engine(id.0.to_vec());
             tracing::info!(engine = %id, "adopted the cluster's engine for this binary");
             Ok(workers)

@@ -205,6 +205,7 @@ impl Engines {
             });
             let engine = loading.await.expect("loading does not panic")?;
             let workers = Workers::start(engine, self.0.options).await?;
+            workers.jobs().report_to(self.0.cluster.jobs());
             let v8 = &workers.engine().facts().v8_version;
             tracing::info!(engine = %id, v8, "started an additional engine");
             Ok(workers)

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use base::erased::TrackerExt as _;
+use base::jobs::Jobs;
 use rustix::process::Pid;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -60,6 +61,8 @@ pub struct ForkPool {
     lines: mpsc::Sender<SessionForkRequest>,
     stop: CancellationToken,
     tracker: TaskTracker,
+    /// The loops of this pool and of the others of its engine.
+    pub jobs: Jobs,
 }
 
 impl ForkPool {
@@ -77,6 +80,7 @@ impl ForkPool {
             None,
             CancellationToken::new(),
             tracker,
+            Jobs::default(),
         )
     }
 
@@ -99,6 +103,7 @@ impl ForkPool {
             Some(image),
             stop,
             tracker,
+            self.jobs.clone(),
         )
     }
 
@@ -109,6 +114,7 @@ impl ForkPool {
         template: Option<TemplateImage>,
         stop: CancellationToken,
         tracker: TaskTracker,
+        jobs: Jobs,
     ) -> Arc<Self> {
         let (lines, orders) = mpsc::channel(SESSION_FORK_REQUESTS_MAX);
         let supply = Arc::new(Self {
@@ -124,8 +130,10 @@ impl ForkPool {
             template,
             stop,
             tracker: tracker.clone(),
+            jobs,
         });
-        tracker.spawn_boxed(supply.clone().refill_loop(zygote, orders));
+        let refill = supply.clone().refill_loop(zygote, orders);
+        supply.jobs.spawn("fork pool", tracker.track_future(refill));
         supply
     }
 

@@ -18,6 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
 
+use base::jobs::Jobs;
 use common::byte_budget::ByteBudget;
 use common::caller::Owner;
 use common::config::{Machine, MemoryConfig};
@@ -68,6 +69,7 @@ struct Shared {
     /// Until when the last reading is valid, in milliseconds since `started`.
     valid_until_ms: AtomicU64,
     thread: OnceLock<Thread>,
+    jobs: Jobs,
 }
 
 /// The state of a budget, for metrics and the node's status.
@@ -128,11 +130,13 @@ impl MemoryBudget {
             started,
             valid_until_ms: AtomicU64::new(0),
             thread: OnceLock::new(),
+            jobs: Jobs::default(),
         });
         // A thread of its own, because a busy runtime would react too late.
         let weak = Arc::downgrade(&shared);
         let thread = std::thread::Builder::new().name("memory".to_owned());
-        let thread = thread.spawn(move || watch_memory(&weak));
+        let watch = move || watch_memory(&weak);
+        let thread = thread.spawn(shared.jobs.supervise_thread("memory budget", watch));
         let thread = thread.expect("a starting node can create a thread");
         shared.thread.get_or_init(|| thread.thread().clone());
         Self(shared)
@@ -141,6 +145,11 @@ impl MemoryBudget {
     /// The part of this budget that holds requests and replies.
     pub fn in_flight(&self) -> &ByteBudget {
         &self.0.in_flight
+    }
+
+    /// The loop that watches the memory.
+    pub fn jobs(&self) -> &Jobs {
+        &self.0.jobs
     }
 
     /// Creates a claim, which costs nothing until it reports much memory.

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use base::erased::{self, spawn_blocking};
+use base::erased::spawn_blocking;
+use base::jobs::Jobs;
 use cluster::node::Cluster;
 use cluster::proto::AgentRecord;
 use commands::checkout::{Checkout, CheckoutKey, CheckoutSettings, Checkouts};
@@ -117,8 +118,8 @@ impl Commands {
     }
 
     /// Spawns the loop that compares checkouts with their sessions, until the last handle is dropped.
-    pub(in crate::run) fn start_sweep(self: &Arc<Self>) {
-        erased::spawn(sweep(Arc::downgrade(self)));
+    pub(in crate::run) fn start_sweep(self: &Arc<Self>, jobs: &Jobs) {
+        jobs.spawn("checkout sweep", sweep(Arc::downgrade(self)));
     }
 
     /// The `[commands]` settings.

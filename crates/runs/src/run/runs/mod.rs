@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant as StdInstant};
 
-use base::erased;
+use base::jobs::Jobs;
 use cluster::node::{Cluster, Phase};
 use cluster::proto::TaskRecord;
 use common::config::{ClientAccess, QuotasConfig, RunConfig};
@@ -74,6 +74,7 @@ pub(super) struct Inner {
     /// Whether an operator has temporarily stopped this node from accepting work.
     paused: AtomicBool,
     pub(super) idle: Notify,
+    jobs: Jobs,
 }
 
 /// What [`Runs`] is built from.
@@ -137,12 +138,12 @@ impl Runs {
     pub fn start(parts: RunsParts) -> Self {
         let inner = Arc::new_cyclic(|inner| Inner::new(parts, inner));
         if let Some(commands) = &inner.commands {
-            commands.start_sweep();
+            commands.start_sweep(&inner.jobs);
         }
         let weak = Arc::downgrade(&inner);
         let ttl = Duration::from_secs(inner.config.execution_ttl_secs);
         let period = (ttl / 10).clamp(Duration::from_secs(1), Duration::from_secs(30));
-        erased::spawn(async move {
+        inner.jobs.spawn("expiry of executions", async move {
             let mut ticks = tokio::time::interval(period);
             loop {
                 ticks.tick().await;
@@ -306,6 +307,9 @@ impl Inner {
             workspaces: parts.workspaces,
             feature_providers: FeatureProviders(providers),
             incarnation: cluster.as_ref().map_or_else(now_ms, Cluster::incarnation),
+            jobs: cluster
+                .as_ref()
+                .map_or_else(Jobs::default, |cluster| cluster.jobs().new_group()),
             cluster,
             registry: Registry::new(&config),
             redirects: Mutex::default(),

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use cluster::proto::{TaskAsk, TaskRecord, TaskState};
 use common::error_code::ErrorCode;
+use runs::run::program::is_state_discarded;
 use runs::run::{CleanupSyntax, SKIPPED_CLEANUP_WARNING, Status};
 use sessions::HeapId;
 
@@ -42,6 +43,8 @@ pub struct Progress {
     pub is_cancelling: bool,
     /// Whether the task's session had moved to another heap by the time the task finished.
     pub session_moved_on: bool,
+    /// Whether the task's session has not adopted its final state.
+    pub is_state_discarded: bool,
     /// Warnings for the caller. Those of the last step of an unfinished task are omitted in a list.
     pub warnings: Vec<String>,
 }
@@ -85,6 +88,7 @@ impl Progress {
             ends_ms: Some(task.ends_ms).filter(|ms| *ms > 0),
             is_cancelling: program.cancelling && !has_ended,
             session_moved_on: program.session_moved_on,
+            is_state_discarded: is_state_discarded(task),
             warnings: Vec::from_iter(
                 heap.filter(|_| program.session_moved_on)
                     .map(session_moved_on_warning),

@@ -223,6 +223,12 @@ impl Task {
         Some(self.finished_ms?.saturating_sub(started_ms))
     }
 
+    /// The task's session, unless that has not adopted the task's final state.
+    pub fn session_with_state(&self) -> Option<&str> {
+        let session = self.session.as_deref();
+        session.filter(|_| !self.progress.is_state_discarded)
+    }
+
     /// Builds the report of a dead task, which has no stored report.
     pub(super) fn dead_report(&self) -> StoredReply {
         let lost = self.attempts.saturating_sub(self.failures);

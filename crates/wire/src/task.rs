@@ -299,17 +299,16 @@ impl From<Task> for TaskBody {
     fn from(task: Task) -> Self {
         let duration_ms = task.duration_ms();
         let is_lost = !task.is_kept && !task.status.is_final();
+        let session = task.session_with_state().map(str::to_owned);
         let (progress, has_ended) = (task.progress, task.status.is_final());
         let has_result = task
             .report
             .as_ref()
             .is_some_and(|it| it.result_text.is_some());
         let not_kept = is_lost.then(|| NOT_PERSISTED_WARNING.to_owned());
-        let session = task
-            .session
-            .as_deref()
-            .filter(|_| !progress.session_moved_on && task.status != TaskStatus::Cancelled);
-        let report = task.report.map(|reply| ReportBody::new(reply, session));
+        let report = task
+            .report
+            .map(|reply| ReportBody::new(reply, session.as_deref()));
         Self {
             steps: Some(progress.steps).filter(|it| *it > 0),
             waiting: WaitingBody::of(&progress, has_result).filter(|_| !has_ended),

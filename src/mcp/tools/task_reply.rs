@@ -42,10 +42,7 @@ pub(in crate::mcp) fn of_run(task: &Task) -> CallToolResult {
 /// Where the task's result was committed, if anywhere.
 fn position(task: &Task) -> Option<Position> {
     Some(Position {
-        session: task
-            .session
-            .clone()
-            .filter(|_| !task.progress.session_moved_on && task.status != TaskStatus::Cancelled),
+        session: task.session_with_state().map(str::to_owned),
         heap: Some(task.heap.as_deref()?.parse().ok()?),
         parent: None,
     })

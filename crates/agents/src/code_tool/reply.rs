@@ -90,8 +90,7 @@ pub fn final_report(task: &Task) -> StoredReply {
         .as_ref()
         .is_some_and(|error| error.code == ErrorCode::ScriptError);
     if has_thrown && task.session.is_some() && task.heap.is_some() {
-        let is_kept = status != Status::Cancelled && !task.progress.session_moved_on;
-        reply = with_commit_hint(reply, is_kept);
+        reply = with_commit_hint(reply, task.session_with_state().is_some());
     }
     reply.warnings.extend_from_slice(&task.progress.warnings);
     let unknown_calls = task.progress.under_way.iter();

@@ -35,4 +35,4 @@ pub use history::{CommittedStep, load_step, output_page};
 pub use inbox::inbox_message;
 pub use recover::OUTCOME_SIGNAL;
 pub use step::client_answer;
-pub use step::{LOSSES_MAX, ProgramStart, Step};
+pub use step::{LOSSES_MAX, ProgramStart, Step, is_state_discarded};

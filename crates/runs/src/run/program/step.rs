@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cluster::proto::{TaskRecord, TaskState};
 use common::warnings::Warnings;
 use egress::{CallIdempotencyKey, CallShape, Failure, FailureCode, RepeatTracker};
 use prost::Message as _;
@@ -259,6 +260,12 @@ pub(super) fn complete_answer(id: u32, reply: &Value, bytes: Vec<u8>) -> Answer 
             ..BodyChunk::default()
         }),
     }
+}
+
+/// Whether a task's session has not adopted its final state, because the task was cancelled or the session has moved on.
+pub fn is_state_discarded(task: &TaskRecord) -> bool {
+    let program = task.program.as_ref();
+    task.state() == TaskState::Cancelled || program.is_some_and(|program| program.session_moved_on)
 }
 
 /// Encodes a client's result as the content of an inbox message.

@@ -8,7 +8,7 @@ use sessions::{Attempt, AttemptOutcome, Error, Scope};
 use super::{Program, UNEXPECTED_REPLAY, set_output};
 use crate::run::commit::Commit;
 use crate::run::program::history::collect_output;
-use crate::run::program::step::Step;
+use crate::run::program::step::{Step, is_state_discarded};
 use crate::run::record::ExecutionEnd;
 use crate::run::reply::{RunInputs, StoredReply, outcome};
 use crate::workspace::Workspace;
@@ -104,7 +104,7 @@ impl Program<'_> {
         let deadline = Caller::anonymous_admin().deadline();
         let state = self.inbox.cluster.linearizable(deadline).await.ok()?;
         let task = state.task(&self.inbox.task.id).await.ok()??;
-        let program = task.program?;
-        Some(!program.cancelling && !program.session_moved_on)
+        // A task that will be retried has no program any more.
+        task.program.is_some().then(|| !is_state_discarded(&task))
     }
 }

@@ -2,10 +2,10 @@
 //!
 //! Errors become replies in many places, through `From`. The view is therefore a task-local value, like the audit note.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use common::config::McpReplies;
-use common::hint::{Hint, Reader};
+use common::hint::{Hint, Reader, by_words};
 use runs::run::StoredReply;
 
 use super::shared::Shared;
@@ -13,8 +13,6 @@ use super::shared::Shared;
 tokio::task_local! {
     static CURRENT: ClientView;
 }
-
-static ALL_TOOLS: LazyLock<Vec<String>> = LazyLock::new(super::tool_names);
 
 /// The tools that a client is offered, and the form of its replies.
 pub(super) struct ClientView {
@@ -67,27 +65,13 @@ pub(super) fn adapt_advice(reply: &mut StoredReply) {
         let hint = error.hint.as_ref().and_then(usable_hint);
         // The code has seen the message, so it must not change.
         let hint = hint.or_else(|| {
-            let tool = missing_tool(&error.message)?;
+            let tool = by_words::recommended_tool(&error.message).filter(|tool| !offers(tool))?;
             Some(format!(
                 "{tool} is not among your tools, but an operator can add it (--mcp-tools)"
             ))
         });
         error.hint = hint.map(Into::into);
     }
-}
-
-/// The first tool in an error message that the client cannot call. `bash` is also a program, so it counts only in backticks.
-fn missing_tool(text: &str) -> Option<&'static str> {
-    let is_separator = |character: char| !character.is_alphanumeric() && character != '_';
-    let mut words = text.split(is_separator);
-    words.find_map(|word| {
-        let is_name = word.contains('_') || (word == "bash" && text.contains("`bash`"));
-        if !is_name {
-            return None;
-        }
-        let tool = ALL_TOOLS.iter().find(|tool| *tool == word)?;
-        (!offers(tool)).then_some(tool.as_str())
-    })
 }
 
 #[cfg(test)]
@@ -98,13 +82,14 @@ mod tests {
 
     #[test]
     fn each_clause_of_a_hint_declares_the_tool_that_it_names() {
+        let all_tools = crate::mcp::tool_names();
         for &name in HintName::ALL {
             let is_offered = |tool: &str| {
-                assert!(ALL_TOOLS.iter().any(|known| known == tool), "{tool}");
+                assert!(all_tools.iter().any(|known| known == tool), "{tool}");
                 false
             };
             let words = Reader::Model.hint_with_tools(&name.into(), &is_offered);
-            for tool in ALL_TOOLS.iter() {
+            for tool in &all_tools {
                 assert!(!words.contains(tool.as_str()), "{tool}: {words}");
             }
         }

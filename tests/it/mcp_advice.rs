@@ -105,6 +105,20 @@ async fn readme_entry_is_short_and_shares_the_project() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn only_an_engines_advice_gets_a_hint_about_a_missing_tool() {
+    let node = start(&["--mcp-tools", "run_js"]).await;
+    for (code, has_hint) in [
+        ("await signal('go')", true),
+        ("throw new Error('no task_create in session_list')", false),
+    ] {
+        let reply = call(&node, "run_js", json!({ "code": code })).await;
+        let text = reply["content"].to_string();
+        assert!(text.contains("task_create"), "{text}");
+        assert_eq!(text.contains("is not among your tools"), has_hint, "{text}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn advice_names_only_offered_tools() {
     if !can_run_commands() {
         return;

@@ -4,7 +4,7 @@ use cluster::node::ProposeError;
 use cluster::proto::{Reason, Refused};
 use common::error_code::{CallerError, ErrorCode};
 use common::hint::Hint;
-use common::old_engine::EngineCapability;
+use common::old_engine::missing_projects;
 use models::ModelError;
 use runs::{files, run};
 use stored_data::blobs;
@@ -95,7 +95,7 @@ pub enum Error {
     )]
     WorkspaceLost,
     /// The template's engine cannot hold or commit a project.
-    #[error("{}", EngineCapability::Projects.missing_in_template(.name))]
+    #[error("{}", missing_projects(.name))]
     OldTemplate {
         /// The template's name.
         name: String,

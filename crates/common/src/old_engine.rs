@@ -16,6 +16,15 @@ macro_rules! migrate {
     };
 }
 
+macro_rules! cause {
+    ($lack:literal) => {
+        concat!(
+            "the session or template runs in an older engine, which ",
+            $lack
+        )
+    };
+}
+
 macro_rules! capabilities {
     ($($(#[$since:meta])* $name:ident: $lack:literal, $remedy:expr;)*) => {
         /// Something that the current engine has, and an earlier one lacks.
@@ -28,7 +37,7 @@ macro_rules! capabilities {
             /// The error, hint or warning for an engine without this capability.
             pub const fn missing(self) -> &'static str {
                 match self {
-                    $(Self::$name => concat!("the session or template runs in an older engine, which ", $lack, "; ", $remedy),)*
+                    $(Self::$name => concat!(cause!($lack), "; ", $remedy),)*
                 }
             }
         }
@@ -54,9 +63,6 @@ capabilities! {
     PersistentTmp: "cannot store files in /tmp and the home directory", migrate!(or "write to /workspace");
     /// Processes that outlive their command.
     KeptProcesses: "does not support `keep_processes`", migrate!(or "use a new session");
-    /// An agent's copy of a project.
-    Projects: "cannot work on a project",
-        "run `mcp-v8 template rebuild NAME`, or start the agent with an empty `template`";
     /// The disposal of a top-level `using` declaration.
     TopLevelUsing: "does not dispose of a `using` declaration at the top level",
         migrate!(or "put any such declaration in a block");
@@ -77,9 +83,10 @@ capabilities! {
         "clean up yourself, and use a new or migrated session for later tasks";
 }
 
-impl EngineCapability {
-    /// Like [`Self::missing`], for a template whose name is known.
-    pub fn missing_in_template(self, name: &str) -> String {
-        self.missing().replace("NAME", name)
-    }
+/// The error for a template whose engine cannot hold an agent's copy of a project.
+pub fn missing_projects(template: &str) -> String {
+    let cause = cause!("cannot work on a project");
+    format!(
+        "{cause}; run `mcp-v8 template rebuild {template}`, or start the agent with an empty `template`"
+    )
 }

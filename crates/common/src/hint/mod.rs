@@ -4,6 +4,7 @@
 //! worded for HTTP callers. A remedy that differs between readers also has a [`HintName`], which is stored and sent
 //! beside the text, and by which a [`Reader`] finds its own wording.
 
+pub mod by_words;
 mod names;
 mod reader;
 #[cfg(test)]

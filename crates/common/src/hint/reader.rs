@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use super::by_words::without_missing_arguments;
 use super::{Hint, HintName};
 use crate::config::PerLimit;
 
@@ -54,18 +55,18 @@ impl Reader {
         let mut words = String::new();
         let mut end = 0;
         for span in &hint.spans {
-            words += &self.without_missing_arguments(&hint[end..span.start]);
+            words += &without_missing_arguments(self, &hint[end..span.start]);
             let wording = self.wording(span.name, is_offered);
             words += wording.as_deref().unwrap_or(&hint[span.start..span.end]);
             end = span.end;
         }
-        words += &self.without_missing_arguments(&hint[end..]);
+        words += &without_missing_arguments(self, &hint[end..]);
         self.with_own_notation(words.trim_start_matches(CLAUSE_SEPARATOR).to_owned())
     }
 
     /// Adapts a warning or a message, which has no name.
     pub fn text(self, text: &str) -> String {
-        self.with_own_notation(self.without_missing_arguments(text))
+        self.with_own_notation(without_missing_arguments(self, text))
     }
 
     fn wording(
@@ -89,7 +90,8 @@ impl Reader {
         Some(usable.join(CLAUSE_SEPARATOR).into())
     }
 
-    /// For a person, request fields in backticks become flags. A model learns that it cannot run the CLI.
+    /// Renders what is in backticks, whatever the sentence. For a person, request fields become flags. A model learns
+    /// that it cannot run the CLI.
     fn with_own_notation(self, mut words: String) -> String {
         if self == Self::Person {
             for field in flags() {
@@ -97,29 +99,6 @@ impl Reader {
             }
         } else if words.contains("`mcp-v8 ") && !words.contains(CLI_NOTE) {
             words.push_str(CLI_NOTE);
-        }
-        words
-    }
-
-    /// Replaces the advice of engines that needs an argument which this reader lacks. Only its words identify it: the
-    /// worker's protocol has no names, and a stored engine never changes.
-    fn without_missing_arguments(self, text: &str) -> String {
-        let mut words = text.to_owned();
-        if matches!(self, Self::Model | Self::Person) {
-            return words;
-        }
-        if self == Self::CodeOnly {
-            words = words.replace(
-                "Pass `keep_processes` to keep them running",
-                "Start a server and its client in one command",
-            );
-        }
-        words = words.replace("Raise that limit, or save", "Save");
-        for (limit, _) in PerLimit::BUILTIN.each() {
-            if !(self == Self::Agent && limit == "timeout_ms") {
-                let advice = format!("raise `{limit}`");
-                words = words.replace(&advice, "ask an operator to raise the default limit");
-            }
         }
         words
     }

@@ -14,8 +14,8 @@ use supervisor::memory_budget::{ClaimKind, MemoryClaim};
 use worker_protocol::Language;
 
 use super::error::Error;
-use super::feature::RunScope;
 use super::feature::part::Parts;
+use super::feature::{RunScope, ToolAvailability};
 use super::limits::Limits;
 use super::marker::MarkerWriter;
 use super::reply::cleanup::CleanupSyntax;
@@ -46,6 +46,7 @@ pub(super) struct RunContext {
     pub phases: Arc<PhaseTimer>,
     /// The optional features that are announced to the worker.
     pub features_json: String,
+    pub tools: ToolAvailability,
     /// Whether the reply has the console output as separate streams.
     pub separates_console_output: bool,
     /// The clean-up constructs in the code.
@@ -127,6 +128,7 @@ impl RunContext {
             warnings,
             call_log,
             features_json,
+            tools: features.tools,
             separates_console_output,
             cleanup: if matches!(limits.language, Language::Bash | Language::Python) {
                 CleanupSyntax::default()

@@ -79,7 +79,7 @@ pub use engine_move::SessionMover;
 pub use error::Error;
 pub use execution::{Execution, RequestSummary};
 pub(crate) use feature::part::RunPart;
-pub(crate) use feature::{FeatureProvider, RunFeatures, RunScope};
+pub(crate) use feature::{FeatureProvider, RunFeatures, RunScope, ToolAvailability};
 pub(crate) use handover::Destination;
 pub use id::{ExecutionId, MalformedId};
 pub use key::is_idempotency_key;

@@ -26,7 +26,7 @@ pub use self::access::{parse_allowlists, usable_servers};
 use self::call::ToolCalls;
 use self::indexes::Indexes;
 use crate::client_tools::{ClientChannel, RunClient};
-use crate::run::{Error, FeatureProvider, RunFeatures, RunPart, RunScope};
+use crate::run::{Error, FeatureProvider, RunFeatures, RunPart, RunScope, ToolAvailability};
 
 /// Default number of matches that a search returns.
 pub const SEARCH_LIMIT_DEFAULT: usize = 8;
@@ -144,7 +144,7 @@ impl FeatureProvider for Tools {
         let request = run.request;
         if self.servers.config().servers.is_empty() && request.client_tools.is_none() {
             if !self.servers.config().warnings.is_empty() {
-                features.announce("tools_skipped", true.into());
+                features.tools = ToolAvailability::ServersSkipped;
             }
             return Ok(None);
         }
@@ -187,6 +187,7 @@ impl FeatureProvider for Tools {
             let validator = Arc::<ToolCalls>::clone(&calls);
             Arc::new(RunClient { channel, validator }) as Arc<dyn RunPart>
         });
+        features.tools = ToolAvailability::Offered;
         features.announce("tools", settings);
         features.add_operation(Operation::Tool, calls);
         Ok(client)

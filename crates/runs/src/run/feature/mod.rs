@@ -127,7 +127,18 @@ pub(super) fn host_lists<'a>(
 #[derive(Default)]
 pub struct RunFeatures {
     pub(super) operations: Operations,
+    pub(crate) tools: ToolAvailability,
     announced: Map<String, Value>,
+}
+
+/// Whether a run can call tools, and why not.
+#[derive(Clone, Copy, Default)]
+pub(crate) enum ToolAvailability {
+    Offered,
+    /// The node has MCP servers in its configuration, but could use none.
+    ServersSkipped,
+    #[default]
+    NoServers,
 }
 
 impl RunFeatures {
@@ -145,7 +156,7 @@ impl RunFeatures {
     pub(super) fn to_json(&self) -> String {
         match self.announced.is_empty() {
             true => String::new(),
-            false => Value::Object(self.announced.clone()).to_string(),
+            false => serde_json::to_string(&self.announced).expect("a JSON object serializes"),
         }
     }
 }

@@ -72,6 +72,7 @@ impl Fixture {
                     warnings: Default::default(),
                     call_log: Arc::default(),
                     features_json: String::new(),
+                    tools: Default::default(),
                     separates_console_output: false,
                     cleanup: Default::default(),
                     workspace: Weak::new(),

@@ -92,12 +92,12 @@ impl FinishGuard {
         };
         let mut reply = outcome::reply(ended, limits, &self.inner.config);
         reply.read_clock_or_random = read_clock_or_random;
-        script_hints::add_tools_hint(&mut reply, &self.record.context.features_json);
+        script_hints::add_tools_hint(&mut reply, self.record.context.tools);
         if self.record.context.resembles_python {
             script_hints::add_python_hint(
                 &mut reply,
-                &self.record.context.features_json,
                 self.inner.config.python.is_some(),
+                self.inner.commands.is_some(),
             );
         }
         reply.delivered = delivery.attachments;

@@ -1,11 +1,14 @@
 //! Hints for common script errors, most of which come from assuming Node, a browser or a function body.
+//!
+//! V8 and Node.js identify these errors only by their messages.
 
 use common::error_code::ErrorCode;
-use common::hint::{Hint, HintName};
+use common::hint::{Hint, HintName, by_words};
 use common::old_engine::EngineCapability;
 use worker_protocol::ScriptError;
 
 use super::StoredReply;
+use crate::run::feature::ToolAvailability;
 
 /// Returns a hint if the script error is a common mistake.
 pub(in crate::run) fn hint(error: &ScriptError) -> Option<Hint> {
@@ -23,15 +26,8 @@ fn is_type_name(name: &str) -> bool {
 
 fn hint_for_all_readers(error: &ScriptError) -> Option<&'static str> {
     let message = error.message.as_str();
-    // The 0.1.0 engine has no error code for these. It is a released binary, so its wording cannot change.
-    if message.starts_with("import and export are not available")
-        || message.ends_with("modules are not available here")
-    {
-        return Some(EngineCapability::Modules.missing());
-    }
-    // The same holds for the engines before commands existed.
-    if message.contains("there are no other programs") {
-        return Some(EngineCapability::Commands.missing());
+    if let Some(capability) = by_words::missing_capability(message) {
+        return Some(capability.missing());
     }
     match error.name.as_str() {
         "ReferenceError" if message == "Worker is not defined" => Some(
@@ -58,7 +54,7 @@ fn hint_for_all_readers(error: &ScriptError) -> Option<&'static str> {
 }
 
 /// Explains a missing tool global: either the node has no MCP servers, or the session's engine predates them.
-pub(in crate::run) fn add_tools_hint(reply: &mut StoredReply, features_json: &str) {
+pub(in crate::run) fn add_tools_hint(reply: &mut StoredReply, tools: ToolAvailability) {
     let Some(error) = reply
         .error
         .as_mut()
@@ -70,13 +66,12 @@ pub(in crate::run) fn add_tools_hint(reply: &mut StoredReply, features_json: &st
     if !matches!(name, Some("tools" | "searchTools" | "ALL_TOOLS")) {
         return;
     }
-    let features: serde_json::Value = serde_json::from_str(features_json).unwrap_or_default();
-    let hint = match features.get("tools") {
-        Some(_) => EngineCapability::Tools.missing(),
-        None if features.get("tools_skipped").is_some() => {
+    let hint = match tools {
+        ToolAvailability::Offered => EngineCapability::Tools.missing(),
+        ToolAvailability::ServersSkipped => {
             "the node has skipped all of its MCP servers: its log and `mcp-v8 admin status` say what to correct"
         }
-        None => {
+        ToolAvailability::NoServers => {
             "tools of other MCP servers are available only if the server is started with --mcp-servers"
         }
     };
@@ -102,8 +97,8 @@ pub(in crate::run) fn resembles_python(code: &str) -> bool {
 /// Explains the error of code that resembles Python, if it did not parse or used Python's `print`.
 pub(in crate::run) fn add_python_hint(
     reply: &mut StoredReply,
-    features_json: &str,
     has_python: bool,
+    has_commands: bool,
 ) {
     let Some(error) = &mut reply.error else {
         return;
@@ -111,10 +106,9 @@ pub(in crate::run) fn add_python_hint(
     if error.code != ErrorCode::SyntaxError && error.message != "print is not defined" {
         return;
     }
-    let features: serde_json::Value = serde_json::from_str(features_json).unwrap_or_default();
     let hint = if has_python {
         HintName::RunAsPython.into()
-    } else if features.get("commands").is_some() {
+    } else if has_commands {
         HintName::RunPythonCommand.into()
     } else {
         "if this is Python, rewrite it: only JavaScript and TypeScript run here".into()

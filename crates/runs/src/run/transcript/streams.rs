@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use common::hint::by_words;
 use worker_protocol::{ConsoleLevel, ConsoleLine};
 
 use crate::run::reply::StoredReply;
@@ -72,8 +73,9 @@ impl SeparateStreams {
         for (name, stream) in [("stdout", &self.stdout), ("stderr", &self.stderr)] {
             if stream.is_truncated {
                 reply.warnings.push(format!(
-                    "{name} was truncated after {} bytes; raise `output_bytes`, or write to a file",
-                    stream.bytes_max
+                    "{name} was truncated after {} bytes; {}, or write to a file",
+                    stream.bytes_max,
+                    by_words::raise_limit("output_bytes")
                 ));
             }
         }

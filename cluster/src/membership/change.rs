@@ -1,11 +1,10 @@
-//! Adds, promotes, demotes and removes members. Changes run on the leader, one step at a time, and are safe to retry.
+//! Promotes, demotes and removes members. Changes run on the leader, one step at a time, and are safe to retry.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use base::erased::TrackerExt as _;
-use base::ids::DirectoryId;
 use base::names::Writer;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
@@ -14,27 +13,16 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::change_error::ChangeError;
 use super::copies::CopyCheck;
-use super::discover::{PeerInfo, identify, identify_request};
-use super::{are_voters_changing, copies, joiner_level};
+use super::{are_voters_changing, copies};
 use crate::node::{Core, MemberParts};
-use crate::peers::{Purpose, Route};
+use crate::proto::RemoveNode;
 use crate::proto::command::Kind;
-use crate::proto::peer_client::PeerClient;
-use crate::proto::reply::Outcome;
-use crate::proto::{AdoptRequest, Reason, RegisterNode, RemoveNode};
 use crate::types::{Member, RaftMetrics, TypeConfig};
 
 /// Maximum number of entries that a learner may lag behind the leader to be promoted. Sending that many is quick.
 const LAG_MAX: u64 = 1000;
 /// Maximum time that a change waits for earlier changes.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A node that was added to the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AddedMember {
-    /// The node's id.
-    pub node: u64,
-}
 
 /// The API for membership changes, which succeed only on the leader. Cheap to clone.
 #[derive(Clone)]
@@ -43,127 +31,6 @@ pub struct Members(pub(super) Arc<Core>);
 impl Members {
     pub(crate) fn new(core: Arc<Core>) -> Self {
         Self(core)
-    }
-
-    /// Adds the empty node at `address` as a learner. The node must have been started with `--standby`.
-    ///
-    /// # Errors
-    /// This node is not the leader, or the change is not confirmed. Or the new node does not answer, belongs to
-    /// another cluster, is too old, or has a name that is already registered.
-    pub async fn add(
-        &self,
-        address: &str,
-        stay_learner: bool,
-        deadline: Instant,
-    ) -> Result<AddedMember, ChangeError> {
-        let leader = self.require_leader()?;
-        let found = self.identify_peer(Route::to(address)).await?;
-        if let Some(cluster_id) = found.cluster_id {
-            let own = self.0.home.marker().cluster_id();
-            if Some(cluster_id) != own {
-                return Err(ChangeError::Taken {
-                    address: address.to_owned(),
-                    cluster_id,
-                });
-            }
-        }
-        let Some(directory_id) = found.directory_id else {
-            return Err(ChangeError::NotThere {
-                address: address.to_owned(),
-            });
-        };
-        let node = self.admit(&found, directory_id, false, deadline).await?;
-        let cluster_id = self
-            .0
-            .home
-            .marker()
-            .cluster_id()
-            .ok_or(ChangeError::NotMember)?;
-        let name = found.name;
-        let order = AdoptRequest {
-            cluster_id: cluster_id.to_vec(),
-            supersedes: Vec::new(),
-            node,
-            name: name.clone(),
-            from: self.0.home.marker().name.to_string(),
-            start: true,
-            level: self.0.options.level,
-            founding_level: self.0.home.marker().founding_level(),
-            stay_learner,
-        };
-        let channel = self.0.peers.connect(address);
-        let channel = channel.map_err(|_| ChangeError::NotThere {
-            address: address.to_owned(),
-        })?;
-        PeerClient::new(channel)
-            .adopt(order)
-            .await
-            .map_err(|status| {
-                tracing::warn!(address, %status, "the node did not accept the request to add it");
-                ChangeError::NotThere {
-                    address: address.to_owned(),
-                }
-            })?;
-        tracing::info!(address, term = leader.term, "{name} was added");
-        Ok(AddedMember { node })
-    }
-
-    /// Assigns an id to the node and adds it as a learner. Skips the steps that an earlier attempt completed.
-    pub(crate) async fn admit(
-        &self,
-        joiner: &PeerInfo,
-        directory_id: DirectoryId,
-        replaces_voter: bool,
-        deadline: Instant,
-    ) -> Result<u64, ChangeError> {
-        let member = self.require_leader()?.parts;
-        let (name, address) = (joiner.name.as_str(), joiner.route.address.as_str());
-        joiner_level::check(&self.0, joiner)?;
-        Box::pin(self.vacate_name(joiner, replaces_voter, deadline)).await?;
-        let register = Kind::RegisterNode(RegisterNode {
-            name: name.to_owned(),
-            address: address.to_owned(),
-            directory_id: directory_id.to_vec(),
-            node: None,
-            compute: joiner.compute,
-        });
-        let node = match self
-            .0
-            .propose(register, Writer::default(), deadline)
-            .await?
-            .reply
-            .outcome
-        {
-            Some(Outcome::NodeRegistered(registered)) => registered.node,
-            Some(Outcome::Refused(refused)) if refused.reason == i32::from(Reason::Exists) => {
-                return Err(ChangeError::NameTaken {
-                    name: name.to_owned(),
-                    node: refused.actual,
-                });
-            }
-            _ => {
-                return Err(ChangeError::NoSuchMember {
-                    member: name.to_owned(),
-                });
-            }
-        };
-        let metrics = member.raft.metrics().borrow_watched().clone();
-        if metrics
-            .membership_config
-            .membership()
-            .get_node(&node)
-            .is_none()
-        {
-            joiner_level::record(&self.0, node, address, joiner.level, deadline).await?;
-            let entry = Member {
-                name: name.to_owned(),
-                address: address.to_owned(),
-            };
-            let change = ChangeMembers::AddNodes(BTreeMap::from([(node, entry)]));
-            let permit = self.begin_change().await?;
-            self.change(member, permit, change, true, deadline).await?;
-        }
-        Ok(node)
     }
 
     /// Promotes a learner to voter if it has caught up with the log.
@@ -422,7 +289,7 @@ impl Members {
     }
 
     /// Waits for earlier changes, so that checks of the membership still hold when the change is appended.
-    async fn begin_change(&self) -> Result<OwnedSemaphorePermit, ChangeError> {
+    pub(super) async fn begin_change(&self) -> Result<OwnedSemaphorePermit, ChangeError> {
         let permit = Arc::clone(&self.0.membership_changes).acquire_owned();
         match tokio::time::timeout(QUEUE_TIMEOUT, permit).await {
             Ok(Ok(permit)) => Ok(permit),
@@ -430,7 +297,7 @@ impl Members {
         }
     }
 
-    async fn change(
+    pub(super) async fn change(
         &self,
         member: &MemberParts,
         permit: OwnedSemaphorePermit,
@@ -451,37 +318,11 @@ impl Members {
             Ok(Err(_)) | Err(_) => Err(ChangeError::Unknown),
         }
     }
-
-    pub(super) async fn identify_peer(&self, route: Route) -> Result<PeerInfo, ChangeError> {
-        let address = route.address.clone();
-        let request = identify_request(&self.0.home.marker());
-        identify(&self.0.peers, route, request)
-            .await
-            .map_err(|_| ChangeError::NotThere { address })
-    }
-
-    /// Identifies a node that asks to join. Returns `None` unless that node answers at the address that it gave.
-    pub(crate) async fn find(&self, address: &str, directory: DirectoryId) -> Option<PeerInfo> {
-        let found = self.identify_peer(Route::to(address)).await.ok()?;
-        (found.directory_id == Some(directory)).then_some(found)
-    }
-
-    /// A client for forwarding join and promotion requests to the leader.
-    pub(crate) fn leader_client(
-        &self,
-        leader: u64,
-    ) -> Option<PeerClient<crate::peers::PeerChannel>> {
-        self.0
-            .peers
-            .channel(leader, Purpose::Forward)
-            .ok()
-            .map(PeerClient::new)
-    }
 }
 
 pub(super) struct LeaderContext<'a> {
     pub(super) parts: &'a MemberParts,
-    term: u64,
+    pub(super) term: u64,
 }
 
 fn refused(error: &RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ChangeError {
@@ -496,37 +337,5 @@ fn refused(error: &RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Chang
             _ => ChangeError::InProgress,
         },
         _ => ChangeError::Unknown,
-    }
-}
-
-impl From<&ChangeError> for tonic::Status {
-    fn from(error: &ChangeError) -> Self {
-        let text = error.to_string();
-        match error {
-            ChangeError::NotLeader { .. }
-            | ChangeError::NotMember
-            | ChangeError::InProgress
-            | ChangeError::NotHandedOver { .. } => Self::unavailable(text),
-            ChangeError::CopiesNeeded { .. } => Self::aborted(text),
-            ChangeError::NoSuchMember { .. } => Self::not_found(text),
-            ChangeError::NameTaken { .. }
-            | ChangeError::NameInUse { .. }
-            | ChangeError::Taken { .. } => Self::already_exists(text),
-            ChangeError::NotThere { .. }
-            | ChangeError::NotCaughtUp { .. }
-            | ChangeError::WouldLoseQuorum { .. }
-            | ChangeError::Down { .. }
-            | ChangeError::NoVote { .. }
-            | ChangeError::TooOld { .. }
-            | ChangeError::ComputeNode { .. }
-            | ChangeError::NotCompute { .. }
-            | ChangeError::NoVacancy { .. }
-            | ChangeError::LastVoter { .. } => Self::failed_precondition(text),
-            ChangeError::Unknown => Self::deadline_exceeded(text),
-            ChangeError::Propose(error) => match error {
-                crate::node::ProposeError::Unknown => Self::deadline_exceeded(text),
-                _ => Self::unavailable(text),
-            },
-        }
     }
 }

@@ -155,3 +155,35 @@ pub enum ChangeError {
     #[error(transparent)]
     Propose(#[from] ProposeError),
 }
+
+impl From<&ChangeError> for tonic::Status {
+    fn from(error: &ChangeError) -> Self {
+        let text = error.to_string();
+        match error {
+            ChangeError::NotLeader { .. }
+            | ChangeError::NotMember
+            | ChangeError::InProgress
+            | ChangeError::NotHandedOver { .. } => Self::unavailable(text),
+            ChangeError::CopiesNeeded { .. } => Self::aborted(text),
+            ChangeError::NoSuchMember { .. } => Self::not_found(text),
+            ChangeError::NameTaken { .. }
+            | ChangeError::NameInUse { .. }
+            | ChangeError::Taken { .. } => Self::already_exists(text),
+            ChangeError::NotThere { .. }
+            | ChangeError::NotCaughtUp { .. }
+            | ChangeError::WouldLoseQuorum { .. }
+            | ChangeError::Down { .. }
+            | ChangeError::NoVote { .. }
+            | ChangeError::TooOld { .. }
+            | ChangeError::ComputeNode { .. }
+            | ChangeError::NotCompute { .. }
+            | ChangeError::NoVacancy { .. }
+            | ChangeError::LastVoter { .. } => Self::failed_precondition(text),
+            ChangeError::Unknown => Self::deadline_exceeded(text),
+            ChangeError::Propose(error) => match error {
+                crate::node::ProposeError::Unknown => Self::deadline_exceeded(text),
+                _ => Self::unavailable(text),
+            },
+        }
+    }
+}

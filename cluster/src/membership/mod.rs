@@ -1,5 +1,6 @@
 //! Cluster membership: how a node forms or joins a cluster, and how members are added and removed.
 
+mod addition;
 mod adoption;
 mod automatic;
 mod bootstrap;
@@ -17,9 +18,10 @@ mod marker;
 mod service;
 mod shared_directory;
 
+pub use self::addition::AddedMember;
 pub(crate) use self::automatic::absence_loop;
 pub(crate) use self::bootstrap::{Bootstrap, BootstrapOutcome, marker_failure};
-pub use self::change::{AddedMember, Members};
+pub use self::change::Members;
 pub use self::change_error::ChangeError;
 pub use self::copies::{BlobCensus, BlobsAtRisk};
 pub use self::directory::{Directory, DirectoryError};

@@ -17,7 +17,7 @@ use futures::stream::FuturesUnordered;
 use tonic::{Code, Request, Response, Status};
 use wire::diagnosis::is_confirmed;
 
-use super::args::ConnectionArgs;
+use super::connection_args::ConnectionArgs;
 use super::default_socket::socket_in;
 use super::error::{AdminError, RetryDecision, failure_message, is_audit_refusal, retry_decision};
 use super::patience::{Patience, describe};

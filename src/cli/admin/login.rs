@@ -5,8 +5,9 @@ use std::time::Duration;
 use cluster::proto::{BeginMcpLoginRequest, FinishMcpLoginRequest, McpLogoutRequest};
 use serde_json::json;
 
-use super::args::{ConnectionArgs, OutputFormat};
+use super::args::OutputFormat;
 use super::connection::{Connection, target};
+use super::connection_args::ConnectionArgs;
 use super::error::AdminError;
 use super::login_callback::CallbackListener;
 use super::print::print;

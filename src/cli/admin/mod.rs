@@ -4,6 +4,7 @@ mod args;
 mod backup;
 mod blobs;
 mod connection;
+mod connection_args;
 mod contents;
 mod default_socket;
 mod drain;
@@ -29,11 +30,12 @@ mod survey;
 mod tasks;
 mod usage;
 
-pub use self::args::{AdminArgs, ConnectionArgs, OutputFormat};
+pub use self::args::{AdminArgs, OutputFormat};
 use self::args::{
     AdminCommand, BackupCommand, BlobsCommand, CheckCommand, EnginesCommand, MembersCommand,
 };
 pub use self::connection::Connection;
+pub use self::connection_args::ConnectionArgs;
 pub use self::error::AdminError;
 pub use self::print::{columns, print};
 use super::Exit;

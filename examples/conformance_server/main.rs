@@ -41,13 +41,11 @@ async fn main() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
     let (services, _runner) = node::start(config, directory.path()).await?;
     let options = mcp::transport_options(&services);
-    let config = Arc::clone(&services.config);
-    let access = services.access.clone();
-    let handler = McpHandler::new(services);
+    let handler = McpHandler::new(services.clone());
     let shared = Arc::new(Shared::new(handler.clone()));
     let make = move || Fixtures::new(handler.clone(), Arc::clone(&shared));
     let routes = transport::streamable_router(make, options);
-    let router = api::protect(routes, &config, &access, None);
+    let router = api::protect(routes, &services, None);
 
     let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
     println!("listening on http://{}/mcp", listener.local_addr()?);

@@ -105,7 +105,7 @@ pub async fn metrics_text(
     state.blobs.update_metrics();
     state.backups.update_metrics().await;
     metrics::update_cluster_metrics(&state.cluster.status(), state.cluster.proposals_open());
-    metrics::update_memory_metrics(&state.executions.runs().memory().stats());
+    metrics::update_memory_metrics(state.executions.runs().memory());
     let workers = state.workers.stats();
     metrics::update_worker_metrics(
         workers.ready,

@@ -18,6 +18,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::in_flight::Meter;
 use super::locality::{Locality, Stranger};
 use super::openapi::problems;
 use super::{Problem, dify, open_webui, public_url, revocable_body};
@@ -46,7 +47,7 @@ pub const MCP_PATHS: [&str; 3] = ["/mcp", "/sse", "/message"];
 
 /// Authenticates the request and attaches the caller's identity to it.
 pub async fn check(
-    State((access, locality)): State<(Access, Locality)>,
+    State(((access, locality), meter)): State<((Access, Locality), Meter)>,
     mut request: Request,
     next: Next,
 ) -> Response {
@@ -84,7 +85,7 @@ pub async fn check(
         Some(None) => return too_many_requests(request.uri()),
         permit => permit.flatten(),
     };
-    let response = authorize_and_run(&access, known, directed, request, next).await;
+    let response = authorize_and_run(&access, &meter, known, directed, request, next).await;
     match permit {
         Some(permit) => hold_until_sent(permit, response),
         None => response,
@@ -151,6 +152,7 @@ fn hold_until_sent(permit: FairPermit, response: Response) -> Response {
 /// Checks that the caller's role allows the method, then runs the handler. Event streams are tied to the credential.
 async fn authorize_and_run(
     access: &Access,
+    meter: &Meter,
     known: AuthenticatedCaller,
     caller: Caller,
     mut request: Request,
@@ -165,6 +167,8 @@ async fn authorize_and_run(
         return Problem::from(forbidden).into_response();
     }
     request.extensions_mut().insert(caller);
+    // As for open requests, the credential's owner counts.
+    let owner = known.identity.owner.clone();
     request.extensions_mut().insert(known.clone());
     // Long polls end with their key. Other writes get their responses, so that the caller knows their outcomes.
     let may_poll = only_reads
@@ -176,7 +180,7 @@ async fn authorize_and_run(
     let request = request.map(|body| revocable_body::wrap(body, access, &known));
     let mut response = tokio::select! {
         biased;
-        response = next.run(request) => response,
+        response = meter.serve(owner, request, next) => response,
         () = async { access.revoked(&known).await }, if may_poll => {
             return refuse(access, &uri, &HeaderMap::new(), &Denied::UnknownKey);
         }
@@ -302,7 +306,7 @@ fn challenge(access: &Access, uri: &Uri, headers: &HeaderMap, denied: &Denied) -
 }
 
 /// Renders the problem as a JSON-RPC error on MCP routes, and as a problem document elsewhere.
-fn render_problem(uri: &Uri, problem: Problem) -> Response {
+pub(super) fn render_problem(uri: &Uri, problem: Problem) -> Response {
     match MCP_PATHS.contains(&uri.path()) {
         true => problem.into_json_rpc_response(),
         false => problem.into_response(),
@@ -316,7 +320,7 @@ pub fn base_url(access: &Access, headers: &HeaderMap) -> Option<String> {
 }
 
 /// Whether a response is an event stream, or another body that is sent bit by bit and so forbids buffering.
-fn is_stream(response: &Response) -> bool {
+pub(super) fn is_stream(response: &Response) -> bool {
     let kind = response.headers().get(header::CONTENT_TYPE);
     kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream"))
         || response.headers().contains_key("x-accel-buffering")

@@ -3,6 +3,7 @@
 //! Each file defines its own routes; the router and the OpenAPI document are both generated from the handlers'
 //! annotations. `body` parses the body of `POST /api/exec`, `input` has the parsers that all routes share, `problem`
 //! renders errors, `guard` checks `Origin`, `access` authenticates the caller, and `locality` says who needs no key.
+//! `in_flight` counts the bytes of requests and responses.
 //! The JSON types are in `wire`, shared with MCP. `open_webui` and `dify` serve the protocols of those products.
 
 mod about;
@@ -30,6 +31,7 @@ mod forks;
 mod guard;
 mod health;
 mod id_path;
+mod in_flight;
 mod input;
 mod inspection;
 mod keys;
@@ -73,15 +75,14 @@ use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
 use common::audit::Audit;
-use common::config::Config;
 use common::error_code::ErrorCode;
 pub use guard::Guard;
+pub(crate) use in_flight::ReplyReader;
 pub(crate) use locality::AdmittedByPeer;
 pub(crate) use ports::{Aborted, PortSocket};
 pub use problem::Problem;
 pub use proxy::PathPrefix;
 use service::Services;
-use service::access::Access;
 use tower_http::catch_panic::CatchPanicLayer;
 use utoipa_axum::router::OpenApiRouter;
 
@@ -131,8 +132,10 @@ pub fn router(services: Services, admin: survey::AdminHandle) -> Router {
 }
 
 /// Adds the middleware that every request passes through: request ids and metrics, audit logging, panic recovery, host
-/// and origin checks, authentication, and the 404 fallback. Also adds the console, whose files need no key.
-pub fn protect(routes: Router, config: &Config, access: &Access, audit: Option<Audit>) -> Router {
+/// and origin checks, authentication, the budget for bodies, and the 404 fallback. Also adds the console, whose files
+/// need no key.
+pub fn protect(routes: Router, services: &Services, audit: Option<Audit>) -> Router {
+    let (config, access) = (&*services.config, &services.access);
     // Inside authentication, so that the line names the caller and strangers cannot cause disk syncs.
     let routes = if audit.is_some() {
         routes.layer(from_fn(audit::admit))
@@ -140,9 +143,13 @@ pub fn protect(routes: Router, config: &Config, access: &Access, audit: Option<A
         routes
     };
     let policy = (access.clone(), locality::Locality::new(config));
+    let meter = in_flight::Meter {
+        budget: services.in_flight.clone(),
+        body_bytes_max: config.http.body_bytes_max,
+    };
     let authenticated = routes
         .fallback(no_route)
-        .layer(from_fn_with_state(policy.clone(), access::check))
+        .layer(from_fn_with_state((policy.clone(), meter), access::check))
         // Outside authentication, which reads the parameter `owner`.
         .layer(from_fn(input::require_utf8_url))
         .layer(Extension(access.clone()));

@@ -49,7 +49,11 @@ impl ForwardService {
 
 impl ForwardService {
     async fn run(&self, run: &ExecuteInSession, wait: Option<Duration>) -> Result<Vec<u8>, Status> {
-        let (request, routing) = parsed::<RequestWire>(&run.request_json)?.into_parts();
+        let (mut request, routing) = parsed::<RequestWire>(&run.request_json)?.into_parts();
+        let in_flight = self.runs.memory().in_flight();
+        let hold = in_flight.hold_forwarded(&request.owner, run.request_json.len());
+        let hold = hold.await.map_err(error_status)?;
+        request.request_bytes = hold.downgrade();
         let execution = if run.route {
             self.executions.run_for_peer(request, routing, wait).await
         } else {

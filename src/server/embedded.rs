@@ -35,7 +35,7 @@ pub async fn with_temporary_node<T>(
     let node = node.context("the node stopped during startup")?;
     let services = node.services.clone();
     let routes = api::router(services.clone(), crate::grpc::admin(&services));
-    let routes = api::protect(routes, &services.config, &services.access, None);
+    let routes = api::protect(routes, &services, None);
     let routes = routes.layer(map_request(drop_credential));
     let work = async {
         let ready = tokio::time::timeout(READY_TIMEOUT, services.ready.ok()).await;

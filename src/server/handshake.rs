@@ -13,9 +13,9 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
+use super::paced_stream::PacedStream;
 use crate::api::Problem;
 
 /// Maximum time from accepting a connection to the end of its handshake, or of the reply to plain HTTP.
@@ -23,9 +23,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the encrypted stream, or `None` if the connection has ended without one.
 pub(super) async fn accept(
-    stream: TcpStream,
+    stream: PacedStream,
     certificate: &HttpCertificate,
-) -> Option<Box<TlsStream<TcpStream>>> {
+) -> Option<Box<TlsStream<PacedStream>>> {
     let outcome = tokio::time::timeout(HANDSHAKE_TIMEOUT, negotiate(stream, certificate)).await;
     match outcome.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         Ok(stream) => stream,
@@ -37,11 +37,11 @@ pub(super) async fn accept(
 }
 
 async fn negotiate(
-    stream: TcpStream,
+    stream: PacedStream,
     certificate: &HttpCertificate,
-) -> io::Result<Option<Box<TlsStream<TcpStream>>>> {
+) -> io::Result<Option<Box<TlsStream<PacedStream>>>> {
     let mut first_byte = [0_u8];
-    stream.peek(&mut first_byte).await?;
+    stream.socket.peek(&mut first_byte).await?;
     // An HTTP request starts with its method, and a TLS record with a control character.
     if !first_byte[0].is_ascii_alphabetic() {
         let stream = certificate.acceptor().accept(stream).await?;

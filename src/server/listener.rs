@@ -10,6 +10,7 @@ use axum::extract::ConnectInfo;
 use axum::http::Request;
 use axum::response::Response;
 use base::tls::HttpCertificate;
+use common::byte_budget::ByteBudget;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -23,11 +24,15 @@ use tokio_util::task::TaskTracker;
 use tower::{Service, ServiceExt as _};
 
 use super::handshake;
+use super::paced_stream::PacedStream;
 use super::timeouts::{READ_TIMEOUTS, ReadTimeouts};
+use crate::api::ReplyReader;
 
 /// Maximum open connections per listener. Further connections wait in the kernel's backlog.
 /// It exceeds the open requests of all owners, so that an owner's excess request is refused and blocks nobody.
 const CONNECTIONS_MAX: usize = 2 * OPEN_REQUESTS_MAX;
+/// The size of a connection's buffer in each direction, and so of a request's head. An idle connection keeps it.
+const BUFFER_BYTES_MAX: usize = 128 << 10;
 /// Delay after a failed `accept`, for example when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -37,6 +42,7 @@ pub(super) async fn serve(
     listener: TcpListener,
     certificate: Option<HttpCertificate>,
     router: Router,
+    in_flight: ByteBudget,
     closing: CancellationToken,
     connections: TaskTracker,
 ) {
@@ -57,6 +63,7 @@ pub(super) async fn serve(
                     peer,
                     certificate.clone(),
                     router.clone(),
+                    ReplyReader::new(in_flight.clone()),
                     closing.clone(),
                 );
                 connections.spawn(async move {
@@ -77,15 +84,18 @@ async fn connection(
     peer: SocketAddr,
     certificate: Option<HttpCertificate>,
     router: Router,
+    reader: ReplyReader,
     closing: CancellationToken,
 ) {
     // Responses are small and written whole, so Nagle's algorithm would only add latency.
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "can't set TCP_NODELAY");
     }
+    let stream = PacedStream::new(stream, reader.clone());
     // Make the peer's address available to handlers.
     let router = router.map_request(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(ConnectInfo(peer));
+        request.extensions_mut().insert(reader.clone());
         request
     });
     let Some(certificate) = certificate else {
@@ -114,6 +124,7 @@ async fn serve_http(
     let (stream, timer) = silence.watch(stream);
     let served = http1::Builder::new()
         .timer(timer)
+        .max_buf_size(BUFFER_BYTES_MAX)
         .header_read_timeout(silence.idle_max)
         .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router))
         .with_upgrades();
@@ -169,6 +180,7 @@ mod tests {
             listener,
             None,
             router,
+            ByteBudget::default(),
             closing.clone(),
             connections.clone(),
         ));
@@ -271,7 +283,14 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let closing = CancellationToken::new();
         let router = Router::new().route("/", route);
-        tokio::spawn(serve(listener, None, router, closing, TaskTracker::new()));
+        tokio::spawn(serve(
+            listener,
+            None,
+            router,
+            ByteBudget::default(),
+            closing,
+            TaskTracker::new(),
+        ));
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(REQUEST).await.unwrap();
         request.notified().await;

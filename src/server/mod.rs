@@ -12,6 +12,7 @@ mod guests;
 mod handshake;
 mod listener;
 mod node;
+mod paced_stream;
 mod scratch;
 mod secrets;
 mod stop;
@@ -27,6 +28,7 @@ use axum::Router;
 use base::erased;
 use base::jobs::Jobs;
 use base::tls::HttpCertificate;
+use common::byte_budget::ByteBudget;
 use common::config::Config;
 use service::Services;
 use tokio::net::TcpListener;
@@ -109,17 +111,13 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
         scheme: services.config.http.scheme(),
         certificate,
         jobs: services.cluster.jobs().clone(),
+        in_flight: services.in_flight.clone(),
         open: TaskTracker::new(),
         closing: CancellationToken::new(),
     };
     let with_api = |mcp: Router| {
         let routes = api::router(services.clone(), crate::grpc::admin(services)).merge(mcp);
-        api::protect(
-            routes,
-            &services.config,
-            &services.access,
-            services.audit.clone(),
-        )
+        api::protect(routes, services, services.audit.clone())
     };
     connections.serve("http", http, || {
         with_api(mcp::http_router(services.clone()))
@@ -203,6 +201,7 @@ struct Connections {
     scheme: &'static str,
     certificate: Option<HttpCertificate>,
     jobs: Jobs,
+    in_flight: ByteBudget,
     open: TaskTracker,
     closing: CancellationToken,
 }
@@ -220,7 +219,14 @@ impl Connections {
         };
         announce(name, self.scheme, listener.local_addr()?);
         let (closing, open) = (self.closing.clone(), self.open.clone());
-        let accept = listener::serve(listener, self.certificate.clone(), routes(), closing, open);
+        let accept = listener::serve(
+            listener,
+            self.certificate.clone(),
+            routes(),
+            self.in_flight.clone(),
+            closing,
+            open,
+        );
         self.jobs
             .spawn("HTTP listener", self.open.track_future(accept));
         Ok(())

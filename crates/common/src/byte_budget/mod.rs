@@ -141,6 +141,19 @@ impl ByteBudget {
         }
     }
 
+    /// Like [`Self::hold`], for a request from another node. It has a share of its own, because the owner's requests
+    /// on this node may be waiting for that node in turn.
+    ///
+    /// # Errors
+    /// The wait was too long, or is expected to be.
+    pub async fn hold_forwarded(&self, owner: &Owner, bytes: usize) -> Result<Hold, OverBudget> {
+        if bytes <= FREE_BYTES_MAX {
+            return Ok(Hold::default());
+        }
+        let account = Owner::of_record(&format!("\0{}", owner.account().record()));
+        self.hold(&account, bytes).await
+    }
+
     /// Like [`Self::hold`], without waiting.
     ///
     /// # Errors
@@ -161,8 +174,14 @@ impl ByteBudget {
     /// Counts `bytes` that exist already and must be delivered, such as the reply of a run. What does not fit becomes
     /// the owner's debt, which [`Self::admit`] bounds.
     pub fn charge(&self, owner: &Owner, bytes: usize) -> Hold {
-        self.hold_if_free(owner, bytes)
-            .unwrap_or_else(|| Hold::of_debt(self.0.debts.add(owner.account(), bytes)))
+        if bytes <= FREE_BYTES_MAX {
+            return Hold::default();
+        }
+        // Never from the small lane, which unread replies would otherwise close to new requests.
+        match self.0.large.bytes.try_acquire_many(owner, bytes) {
+            Some(permit) => Hold::of_permit(permit),
+            None => Hold::of_debt(self.0.debts.add(owner.account(), bytes)),
+        }
     }
 
     /// Holds back a new request of any size while too many of its owner's replies are unread. Otherwise it costs one

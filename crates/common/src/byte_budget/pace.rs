@@ -42,17 +42,28 @@ pub struct Pace {
     tick: Option<Pin<Box<Sleep>>>,
     lenient_lag: Duration,
     strict_lag: Duration,
+    may_pause: bool,
 }
 
 /// A client was too slow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the transfer has stalled for {lag_secs} s")]
+#[error("the client has fallen {lag_secs} s behind the lowest rate that the node allows")]
 pub struct Stalled {
     /// How far the client has fallen behind.
     pub lag_secs: u64,
+    /// Whether it kept other requests waiting.
+    pub is_contended: bool,
 }
 
 impl Pace {
+    /// The pace of a transfer that may pause for as long as nobody waits for its bytes.
+    pub fn with_pauses() -> Self {
+        Self {
+            may_pause: true,
+            ..Self::default()
+        }
+    }
+
     /// Records that the client has sent or read `bytes`.
     pub fn advance(&mut self, bytes: usize) {
         if self.tick.is_some() {
@@ -74,16 +85,14 @@ impl Pace {
             tick.as_mut().reset(Instant::now() + TICK);
             self.lenient_lag += TICK;
             self.strict_lag = (self.strict_lag + TICK).min(STRICT.lag_max);
-            let lag = if self.lenient_lag >= LENIENT.lag_max {
-                self.lenient_lag
-            } else if self.strict_lag >= STRICT.lag_max && budget.is_contended(owner) {
-                self.strict_lag
-            } else {
+            let is_contended = self.strict_lag >= STRICT.lag_max && budget.is_contended(owner);
+            if !is_contended && (self.may_pause || self.lenient_lag < LENIENT.lag_max) {
                 continue;
-            };
+            }
             budget.0.stalls.fetch_add(1, Ordering::Relaxed);
             return Poll::Ready(Stalled {
-                lag_secs: lag.as_secs(),
+                lag_secs: self.strict_lag.max(self.lenient_lag).as_secs(),
+                is_contended,
             });
         }
     }

@@ -37,6 +37,10 @@ struct Metrics {
     memory_available_bytes: IntGauge,
     memory_waiting: IntGauge,
     memory_stops: IntCounter,
+    in_flight_bytes: IntGauge,
+    in_flight_limit_bytes: IntGauge,
+    in_flight_refusals: IntCounter,
+    in_flight_stalls: IntCounter,
     cluster_is_leader: IntGauge,
     cluster_has_leader: IntGauge,
     cluster_term: IntGauge,
@@ -189,6 +193,26 @@ impl Metrics {
                 &registry,
                 "mcp_v8_memory_stops_total",
                 "Runs and commands that the node has stopped for lack of memory, including those that it repeated.",
+            ),
+            in_flight_bytes: gauge(
+                &registry,
+                "mcp_v8_memory_in_flight_bytes",
+                "Bytes of the requests and replies that the node holds.",
+            ),
+            in_flight_limit_bytes: gauge(
+                &registry,
+                "mcp_v8_memory_in_flight_limit_bytes",
+                "The bytes of requests and replies that one owner can hold.",
+            ),
+            in_flight_refusals: counter(
+                &registry,
+                "mcp_v8_memory_in_flight_refusals_total",
+                "Requests refused because their owner's share of those bytes was in use.",
+            ),
+            in_flight_stalls: counter(
+                &registry,
+                "mcp_v8_memory_in_flight_stalls_total",
+                "Transfers ended because the client sent or read too slowly.",
             ),
             cluster_is_leader: gauge(
                 &registry,
@@ -370,14 +394,22 @@ pub fn update_worker_metrics(
 }
 
 /// Updates the metrics of the memory budget.
-pub fn update_memory_metrics(stats: &supervisor::memory_budget::MemoryStats) {
+pub fn update_memory_metrics(memory: &supervisor::memory_budget::MemoryBudget) {
     /// Prevents two concurrent scrapes from counting the same stop twice.
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _one = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
-    let known = METRICS.memory_stops.get();
+    let (stats, in_flight) = (memory.stats(), memory.in_flight().stats());
+    for (counter, total) in [
+        (&METRICS.memory_stops, stats.stops),
+        (&METRICS.in_flight_refusals, in_flight.refusals),
+        (&METRICS.in_flight_stalls, in_flight.stalls),
+    ] {
+        counter.inc_by(total.saturating_sub(counter.get()));
+    }
+    METRICS.in_flight_bytes.set(in_flight.held_bytes as i64);
     METRICS
-        .memory_stops
-        .inc_by(stats.stops.saturating_sub(known));
+        .in_flight_limit_bytes
+        .set(in_flight.capacity_bytes as i64);
     METRICS.memory_limit_bytes.set(stats.limit_bytes as i64);
     METRICS
         .memory_available_bytes

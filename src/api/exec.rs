@@ -155,7 +155,11 @@ pub async fn exec(
         ));
     }
     let wait = (prefer.respond_async).then(|| prefer.wait.unwrap_or_default());
-    let execution = state.executions.run(request, wait).await?;
+    let running = match wait {
+        None => state.executions.run_awaited(request),
+        Some(_) => state.executions.run(request, wait),
+    };
+    let execution = running.await?;
     let has_waited = wait.is_none() || prefer.wait.is_some();
     let is_replayed = execution.is_replayed;
     let mut response = match has_waited && execution.reply.status.is_final() {

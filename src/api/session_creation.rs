@@ -92,6 +92,7 @@ async fn create_new(
     let sessions = state.sessions.as_ref().ok_or(Error::Off)?;
     let name = wanted.name.take().unwrap_or_else(generate_name);
     check_name(&name)?;
+    let _permit = sessions.admit_write(caller).await?;
     state.complete(caller, &mut [&mut wanted.heap]).await?;
     AuditNote::update_current(|entry| entry.target.heap.clone_from(&wanted.heap));
     let point = wanted.point()?;

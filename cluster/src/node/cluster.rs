@@ -15,6 +15,7 @@ use super::core::Core;
 use super::error::{ProposeError, ReadError};
 use super::phase::Phase;
 use super::status::Status;
+use super::writes::admission::WritePermit;
 use super::writes::propose::{Committed, Quotas};
 use crate::archive::{LogAfter, LogChunk};
 use crate::log::{LogError, LogMetrics};
@@ -112,6 +113,21 @@ impl Cluster {
     ) -> Result<Committed, ProposeError> {
         let core = &self.0.core;
         (core.propose_until(kind, writer, deadline, core.isolated())).await
+    }
+
+    /// Admits a request that will write about `bytes` for `owner`. Call it before the request has any effect, and never
+    /// for work that was already accepted.
+    ///
+    /// # Errors
+    /// The write would wait too long, because the cluster is overloaded or has no leader.
+    #[boxed]
+    pub async fn admit_write<'a>(
+        &'a self,
+        owner: &'a str,
+        bytes: usize,
+        deadline: Instant,
+    ) -> Result<WritePermit, ProposeError> {
+        self.0.core.proposer.admit(owner, bytes, deadline).await
     }
 
     /// Sets the quota lookup. Every later write carries its owner's quota, which the state machine enforces.

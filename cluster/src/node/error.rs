@@ -53,7 +53,7 @@ pub enum ProposeError {
     /// No leader could be reached in time. Nothing was written.
     #[error("the cluster has no leader that this node can reach")]
     NoLeader,
-    /// Too many writes are in flight. Nothing was written.
+    /// The write would wait too long behind others. Nothing was written.
     #[error("too many writes are in progress: retry in a moment")]
     Overloaded,
     /// The leader, or too many voters, are low on disk space. Nothing was written.

@@ -30,6 +30,7 @@ pub use self::error::{ProposeError, ReadError, StartError};
 pub use self::options::{NodeDetails, Options};
 pub use self::phase::{Failure, Phase};
 pub use self::status::{MemberStatus, Role, Status};
+pub use self::writes::admission::WritePermit;
 pub(crate) use self::writes::attempt::Attempt;
 pub use self::writes::policy::ArchiveWait;
 pub(crate) use self::writes::policy::WritePolicy;

@@ -10,6 +10,7 @@
 //! * `files`: durable changes of the file system; `unix_socket`: sockets in directories with long paths.
 //! * `erased`: spawning and boxing futures so that they are compiled once; `jobs`: the loops that live as long as
 //!   the node.
+//! * `overload`: refusing requests that would wait too long.
 
 pub mod chat_names;
 pub mod clock;
@@ -20,5 +21,6 @@ pub mod files;
 pub mod ids;
 pub mod jobs;
 pub mod names;
+pub mod overload;
 pub mod tls;
 pub mod unix_socket;

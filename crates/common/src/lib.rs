@@ -5,6 +5,7 @@ pub mod byte_budget;
 pub mod caller;
 pub mod config;
 pub mod error_code;
+pub mod fair_queue;
 pub mod fair_semaphore;
 pub mod forwarding;
 pub mod hint;

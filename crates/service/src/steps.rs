@@ -67,7 +67,7 @@ impl Services {
             allows_large_code: true,
             ..ExecutionRequest::new(caller)
         };
-        let execution = Box::pin(self.executions.run(request, None)).await?;
+        let execution = self.executions.run_awaited(request).await?;
         Ok(StepOutcome::of(execution.reply, bounds.output_bytes.max))
     }
 }

@@ -228,8 +228,8 @@ pub enum Error {
         "an agent's workspace cannot be reset to a state before its last refresh: fork the agent at an earlier turn"
     )]
     BeforeRefresh,
-    /// The wait for one of the node's permits timed out.
-    #[error("timed out waiting for other {operations} on this node to finish")]
+    /// The wait for one of the node's permits timed out, or would have been too long.
+    #[error("this node is busy with other {operations}")]
     Busy {
         /// The kind of operation, in the plural.
         operations: &'static str,
@@ -564,9 +564,7 @@ pub fn hint(code: ErrorCode) -> Option<Hint> {
         ErrorCode::SessionWaiting => return Some(HintName::CancelOrFork.into()),
         ErrorCode::HeapNotFound => return Some(HintName::ListHeaps.into()),
         ErrorCode::HeapMismatch => "read the session's current state, then decide whether to retry",
-        ErrorCode::QueueFull => {
-            "nothing ran: wait for the session's pending runs to finish, then retry"
-        }
+        ErrorCode::QueueFull => "nothing ran: retry when the pending runs have finished",
         ErrorCode::IdempotencyConflict => {
             "use a new key for a new request, or repeat the first request unchanged"
         }

@@ -79,8 +79,10 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use base::jobs::Jobs;
+use base::overload::Queue;
 use cluster::node::Cluster;
 use common::config::Config;
+use common::fair_queue::FairQueue;
 use common::fair_semaphore::FairSemaphore;
 use stored_data::blobs::Blobs;
 use stored_data::engines::Engines;
@@ -180,13 +182,13 @@ struct Inner {
     /// Limits concurrent exports that include an engine.
     engine_exports: FairSemaphore,
     /// Limits concurrent heap comparisons.
-    comparisons: FairSemaphore,
+    comparisons: FairQueue,
     /// Limits concurrent read-only inspections.
-    inspections: FairSemaphore,
+    inspections: FairQueue,
     /// Limits the concurrent extractions of moving sessions, which would otherwise delay downloads.
-    extractions: FairSemaphore,
+    extractions: FairQueue,
     /// Permits for the inspections of other nodes. With shared permits, two nodes could wait for each other.
-    peer_inspections: FairSemaphore,
+    peer_inspections: FairQueue,
     tasks: TaskTracker,
 }
 
@@ -259,10 +261,10 @@ impl Sessions {
             purges: FairSemaphore::new(1),
             imports: FairSemaphore::new(transfer::IMPORTS_MAX),
             engine_exports: FairSemaphore::new(transfer::ENGINE_EXPORTS_MAX),
-            comparisons: FairSemaphore::new(history::compare::COMPARISONS_MAX),
-            inspections: FairSemaphore::new(history::inspect::INSPECTIONS_MAX),
-            extractions: FairSemaphore::new(history::inspect::extractions_max()),
-            peer_inspections: FairSemaphore::new(history::inspect::INSPECTIONS_MAX),
+            comparisons: FairQueue::new(Queue::Files, history::compare::COMPARISONS_MAX),
+            inspections: FairQueue::new(Queue::Files, history::inspect::INSPECTIONS_MAX),
+            extractions: FairQueue::new(Queue::Files, history::inspect::extractions_max()),
+            peer_inspections: FairQueue::new(Queue::Files, history::inspect::INSPECTIONS_MAX),
             jobs,
             tasks: TaskTracker::new(),
         });

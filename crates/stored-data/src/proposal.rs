@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use base::erased::boxed;
 use base::names::Writer;
-use cluster::node::{Cluster, Committed, DiskLevel, ProposeError};
+use cluster::node::{Cluster, Committed, DiskLevel, ProposeError, WritePermit};
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{DeleteTag, Refused};
@@ -46,6 +46,16 @@ pub async fn confirm_durable(cluster: &Cluster, deadline: Instant) -> Result<(),
         barrier.send().await.map_err(|_| ProposeError::Unknown)?;
     }
     Ok(())
+}
+
+/// Admits a caller's request that will write about `bytes`, before it has any effect. Hold the permit until the request
+/// has its outcome.
+pub fn admit_write<'a>(
+    cluster: &'a Cluster,
+    caller: &'a Caller,
+    bytes: usize,
+) -> BoxFuture<'a, Result<WritePermit, ProposeError>> {
+    cluster.admit_write(caller.owner.record(), bytes, caller.deadline())
 }
 
 impl<'a> Proposal<'a> {

@@ -14,7 +14,7 @@ use runs::run::program::LOSSES_MAX;
 use sessions::{HeapId, Target};
 use sha2::{Digest as _, Sha256};
 use stored_data::internal_error::BrokenInvariant;
-use stored_data::proposal::Proposal;
+use stored_data::proposal::{Proposal, admit_write};
 
 use super::schedules::first_time;
 use super::{
@@ -28,6 +28,9 @@ const KEY_SCOPE: &[u8] = b"task";
 const KEY_BYTES_MAX: usize = 255;
 /// Maximum length of a task's name, in bytes.
 const NAME_BYTES_MAX: usize = 128;
+
+/// A new task is admitted like a write of this size plus its code and input, because it is checked, assigned and run.
+pub(super) const TASK_COST_BYTES: usize = 16 << 10;
 
 /// The result of a request to create a task.
 #[derive(Clone, Debug)]
@@ -93,9 +96,16 @@ impl Tasks {
         mut new: NewTask,
         contributors: Option<Contributors>,
     ) -> Result<CreatedTask, Error> {
-        let deadline = caller.deadline();
         self.check(&new)?;
         let inner = &*self.inner;
+        let input_bytes = new
+            .request
+            .input
+            .as_ref()
+            .map_or(0, |input| input.get().len());
+        let bytes = TASK_COST_BYTES + new.request.code.len() + input_bytes;
+        let _permit = admit_write(&inner.cluster, caller, bytes).await?;
+        let deadline = caller.deadline();
         let id = TaskId::random();
         let digest = match new.request.idempotency_key {
             Some(_) => digest(&new).to_vec(),

@@ -11,7 +11,7 @@ use cluster::schedule::{MalformedSchedule, Schedule};
 use common::caller::{Caller, Owner, Role};
 use runs::run::StoredReply;
 use stored_data::internal_error::BrokenInvariant;
-use stored_data::proposal::Proposal;
+use stored_data::proposal::{Proposal, admit_write};
 
 use super::{
     CreatedTask, Error, Inner, NewTask, StateConflict, Task, TaskFilter, TaskId, Tasks, When,
@@ -183,6 +183,7 @@ impl Tasks {
     ) -> Result<CreatedTask, Error> {
         let inner = &*self.inner;
         super::create::check_key(key.as_deref())?;
+        let _permit = admit_write(&inner.cluster, caller, super::create::TASK_COST_BYTES).await?;
         let schedule = self.require_schedule(caller, id, true).await?;
         if !inner.pace.take(&caller.owner, Instant::now()) {
             return Err(Error::TooFast {

@@ -9,6 +9,7 @@ use runs::run::program::inbox_message;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use stored_data::cluster_error::ClusterError;
+use stored_data::proposal::admit_write;
 
 use super::{Error, QuestionId, StateConflict, Task, TaskId, Tasks};
 
@@ -49,6 +50,7 @@ impl Tasks {
             .chain_update([0])
             .chain_update(&bytes)
             .finalize();
+        let _permit = admit_write(&self.inner.cluster, caller, bytes.len()).await?;
         let mut record = self.require_visible(caller, id).await?;
         if record.state() == TaskState::Scheduled {
             return Err(Error::WrongState(StateConflict::SignalSchedule));

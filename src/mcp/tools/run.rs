@@ -7,7 +7,7 @@ use common::caller::Caller;
 use common::config::RunConfig;
 use rmcp::model::CallToolResult;
 use runs::executions::Executions;
-use runs::run::{Allowlists, Execution, ExecutionId, ExecutionRequest, Language};
+use runs::run::{Allowlists, Execution, ExecutionId, ExecutionRequest, Language, RoutingState};
 use runs::workspace::RunFileRequest;
 use serde_json::value::to_raw_value;
 use wire::{UniqueFiles, ValidationError, target, template};
@@ -26,16 +26,20 @@ pub(in crate::mcp) async fn run_and_follow(
 ) -> Result<CallToolResult, ToolError> {
     request.allows_repeat = caller.repeat.is_allowed()?;
     let _relay = executions.relay_guard();
+    let routing = RoutingState {
+        is_awaited: wait_ms.is_none(),
+        ..RoutingState::default()
+    };
     if wait_ms.is_none() && !listener.wants_lines() {
         // The client wants no notifications, so there is no need to follow the output.
         return Ok(reply::of_run(
-            executions.run_on_any_node(request, None).await?,
+            executions.run_on_any_node(request, routing, None).await?,
         ));
     }
     // A caller with an idempotency key may retry to get the result, so its run survives a dropped call.
     let may_come_back = request.idempotency_key.is_some();
     let taken = executions
-        .run_on_any_node(request, Some(Duration::ZERO))
+        .run_on_any_node(request, routing, Some(Duration::ZERO))
         .await?;
     let id = taken.id;
     let guard = executions.cancel_on_drop(caller, id);
@@ -69,7 +73,7 @@ pub(super) async fn start(
     request.allows_repeat = arguments.caller.repeat.is_allowed()?;
     let timeout_ms = &mut request.options.limits.timeout_ms;
     timeout_ms.get_or_insert(config.limits.timeout_ms.max);
-    let taken = executions.run_on_any_node(request, Some(Duration::ZERO));
+    let taken = executions.run_on_any_node(request, RoutingState::default(), Some(Duration::ZERO));
     Ok(reply::of_execution(taken.await?))
 }
 

@@ -238,6 +238,7 @@ async fn fork(sessions: &Sessions, mut arguments: Arguments) -> Result<CallToolR
     let point = wanted.point()?.unwrap_or(Point::Head);
     let from = Some((&session[..], point));
     let options = Some(wanted.options());
+    let _permit = sessions.admit_write(&arguments.caller).await?;
     let made = sessions.create(&arguments.caller, name, from, options);
     session_reply("was created with", SessionBody::from(made.await?))
 }

@@ -8,9 +8,11 @@ use std::time::Instant;
 use base::clock::now_ms;
 use base::erased::TrackerExt as _;
 use base::names::Writer;
+use base::overload::{Queue, count_refusal};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::admission::{WriteAdmission, WritePermit};
 use super::attempt::Attempt;
 use super::policy::WritePolicy;
 use super::proposals::Proposals;
@@ -25,6 +27,8 @@ use crate::types::Raft;
 
 /// Maximum number of proposals that one node has in flight.
 const OPEN_MAX: usize = 4096;
+/// With this many in flight, callers' writes are refused, so that many owners leave room for the other writes.
+const OPEN_MAX_FOR_CALLERS: usize = OPEN_MAX / 2;
 /// Maximum size of a command, in bytes. Several commands of this size fit into one message between nodes.
 pub(crate) const COMMAND_BYTES_MAX: usize = 1 << 20;
 
@@ -60,6 +64,7 @@ struct Inner {
     tasks: TaskTracker,
     stop: CancellationToken,
     quotas: OnceLock<Quotas>,
+    admission: WriteAdmission,
 }
 
 struct Membership {
@@ -85,6 +90,7 @@ impl Proposer {
             tasks,
             stop,
             quotas: OnceLock::new(),
+            admission: WriteAdmission::new(),
         }))
     }
 
@@ -134,6 +140,28 @@ impl Proposer {
             .member
             .get()
             .map_or(0, |member| member.proposals.open())
+    }
+
+    /// Admits a caller's write of about `bytes`.
+    ///
+    /// # Errors
+    /// The write would wait too long, because the cluster is overloaded or has no leader.
+    pub async fn admit(
+        &self,
+        owner: &str,
+        bytes: usize,
+        deadline: Instant,
+    ) -> Result<WritePermit, ProposeError> {
+        match self.0.admission.admit(owner, bytes, deadline).await {
+            Some(permit) if self.open() < OPEN_MAX_FOR_CALLERS => return Ok(permit),
+            Some(_) => count_refusal(Queue::Writes),
+            None => {}
+        }
+        Err(match self.0.member.get() {
+            None => ProposeError::NotMember,
+            Some(member) if member.leader.known().is_none() => ProposeError::NoLeader,
+            Some(_) => ProposeError::Overloaded,
+        })
     }
 
     /// Proposes a command to the current leader, or to the leader `only` if that is set. Retries with the same

@@ -73,6 +73,17 @@ impl Executions {
             sessions.require_heap_access(&request.owner, *heap).await?;
         }
 
+        // A refused run should not create its session, which takes a commit.
+        if routing.is_awaited
+            && let Target::Session(name) = &target
+            && self.runs.is_overloaded(&request.owner)
+            && Box::pin(self.cluster.state().session_by_name(name))
+                .await
+                .is_ok_and(|session| session.is_none())
+        {
+            self.runs.check_overload(&request.owner)?;
+        }
+
         routing.requires_marker |= request.idempotency_key.is_some() && !request.is_agent_call;
         let deadline = Instant::now() + ROUTING_MAX;
         let delivery = Delivery::new(self, &request, &target, wait, origin, deadline);
@@ -86,6 +97,8 @@ impl Executions {
         let may_run = routing.requires_marker && request.client_tools.is_none();
         routing.is_lookup_only |= !may_run && self.may_call_out(&request);
         request.allows_repeat = false;
+        // A refusal would leave the outcome unknown.
+        routing.is_awaited = false;
         let deadline = Instant::now() + ROUTING_MAX;
         // The retries wait for the end of the run: an execution that was only queued could still report that nothing ran.
         let retries = async {

@@ -39,7 +39,7 @@ impl Executions {
     /// comes first.
     ///
     /// With `wait`, the run continues even if the caller goes away. Without it, dropping the future stops the run,
-    /// unless the request has an idempotency key or runs on another node.
+    /// unless the request has an idempotency key.
     ///
     /// # Errors
     /// Fails if the request is invalid or not admitted, or if its session or that session's node is unavailable.
@@ -51,7 +51,19 @@ impl Executions {
         self.run_with_routing(request, RoutingState::default(), wait)
     }
 
-    /// Like [`Self::run`], but a drained node passes the run to a peer. MCP reports a refusal with status 200, which no load
+    /// Like [`Self::run`] without `wait`, for a client that waits for the reply. Runs that are a step of other work must
+    /// not use this, because an overloaded node refuses it.
+    ///
+    /// # Errors
+    /// As for [`Self::run`].
+    pub fn run_awaited(
+        &self,
+        request: ExecutionRequest,
+    ) -> BoxFuture<'_, Result<Execution, Error>> {
+        self.run_with_routing(request, RoutingState::awaited(), None)
+    }
+
+    /// Like [`Self::run_with_routing`], but a drained node passes the run to a peer. MCP reports a refusal with status 200, which no load
     /// balancer retries.
     ///
     /// # Errors
@@ -60,10 +72,11 @@ impl Executions {
     pub async fn run_on_any_node(
         &self,
         request: ExecutionRequest,
+        routing: RoutingState,
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
         let retry = self.substitute().is_some().then(|| request.clone());
-        let answer = self.run(request, wait).await;
+        let answer = self.run_with_routing(request, routing, wait).await;
         if answer
             .as_ref()
             .is_err_and(|error| error.code() == ErrorCode::Draining)
@@ -71,7 +84,7 @@ impl Executions {
         {
             let _relay = self.relay_guard();
             return self
-                .run_there(peer, &request, RoutingState::default(), wait, true)
+                .run_there(peer, &request, routing, wait, true)
                 .await
                 .unwrap_or(answer);
         }
@@ -274,7 +287,12 @@ impl Executions {
         }
         let awaited = self.peer_activity.await_one(node);
         let answer = remote.run(request, routing, wait, route).await;
-        if answer.is_ok() {
+        // A refusal shows that the node is up, and spares the next run its ping.
+        if answer
+            .as_ref()
+            .err()
+            .is_none_or(|error| error.code() == ErrorCode::QueueFull)
+        {
             awaited.record_answer(Instant::now());
         }
         Some(answer)

@@ -112,7 +112,13 @@ impl Executions {
         request: &ExecutionRequest,
     ) -> Result<Attempt, Error> {
         let relay = self.relay_guard();
-        let execution = self.run(request.clone(), Some(Duration::ZERO)).await?;
+        let execution = self
+            .run_with_routing(
+                request.clone(),
+                RoutingState::awaited(),
+                Some(Duration::ZERO),
+            )
+            .await?;
         let id = execution.id;
         let ends_with_client = request.idempotency_key.is_none() && request.client_tools.is_none();
         let stop = ends_with_client.then(|| self.cancel_on_drop(caller, id));

@@ -114,10 +114,7 @@ impl Files {
             _ => from.map(State::point),
         };
         let to = to.map_or(Point::Head, State::point);
-        let permit = self
-            .diffs
-            .acquire_within(&caller.owner, PERMIT_TIMEOUT)
-            .await;
+        let permit = self.diffs.enter(&caller.owner, PERMIT_TIMEOUT).await;
         let _permit = permit.ok_or(sessions::Error::Busy {
             operations: "diffs",
         })?;

@@ -22,9 +22,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::erased::boxed;
+use base::overload::Queue;
 use bytes::Bytes;
 use common::caller::{Caller, Owner};
-use common::fair_semaphore::{FairPermit, FairSemaphore};
+use common::fair_queue::{FairQueue, QueuePermit};
+use common::fair_semaphore::FairSemaphore;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use sessions::{HeapId, HeapInspection, Point, Sessions, Target};
@@ -60,8 +62,8 @@ pub type Download = BoxStream<'static, Result<Bytes, Error>>;
 pub struct Files {
     executions: Executions,
     sessions: Option<Sessions>,
-    uploads: FairSemaphore,
-    diffs: FairSemaphore,
+    uploads: FairQueue,
+    diffs: FairQueue,
     views: FairSemaphore,
     /// The template of the sessions that writes create.
     template: Option<String>,
@@ -102,12 +104,12 @@ pub struct FileWriteResult {
 impl Files {
     /// Creates the file service. `sessions` is `None` on a stateless node.
     pub fn new(executions: Executions, sessions: Option<Sessions>) -> Self {
-        let uploads = FairSemaphore::new(UPLOADS_MAX);
+        let uploads = FairQueue::new(Queue::Files, UPLOADS_MAX);
         Self {
             executions,
             sessions,
             uploads,
-            diffs: FairSemaphore::new(compare::DIFFS_MAX),
+            diffs: FairQueue::new(Queue::Files, compare::DIFFS_MAX),
             views: FairSemaphore::new(view::VIEWS_MAX),
             template: None,
         }
@@ -245,8 +247,8 @@ impl Files {
         (look, settings)
     }
 
-    async fn upload_permit(&self, owner: &Owner) -> Result<FairPermit, Error> {
-        let permit = self.uploads.acquire_within(owner, PERMIT_TIMEOUT).await;
+    async fn upload_permit(&self, owner: &Owner) -> Result<QueuePermit, Error> {
+        let permit = self.uploads.enter(owner, PERMIT_TIMEOUT).await;
         permit.ok_or(Error::Busy {
             uploads_max: UPLOADS_MAX,
         })

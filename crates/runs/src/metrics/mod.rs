@@ -7,6 +7,7 @@ pub mod risks;
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
+use base::overload;
 use prometheus::{
     Encoder, Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, Opts, Registry,
     TextEncoder,
@@ -16,6 +17,7 @@ struct Metrics {
     registry: Registry,
     finished: [IntCounter; 6],
     refused: IntCounter,
+    overload_refusals: IntCounterVec,
     handovers: IntCounterVec,
     placement_peers: IntGauge,
     queued: IntGauge,
@@ -83,6 +85,12 @@ impl Metrics {
         }
         Self {
             handovers,
+            overload_refusals: counters(
+                &registry,
+                "mcp_v8_overload_refusals_total",
+                "Requests refused because the node had too much work, by queue: runs, writes, files, requests.",
+                &["queue"],
+            ),
             placement_peers: gauge(
                 &registry,
                 "mcp_v8_placement_peers",
@@ -92,7 +100,7 @@ impl Metrics {
             refused: counter(
                 &registry,
                 "mcp_v8_run_refused_total",
-                "Requests rejected because the queue was full.",
+                "Runs rejected because the queue was full or too slow.",
             ),
             queued: gauge(
                 &registry,
@@ -425,6 +433,19 @@ pub fn register(
     metrics: impl FnOnce(&Registry) -> Result<(), prometheus::Error>,
 ) -> Result<(), prometheus::Error> {
     metrics(&METRICS.registry)
+}
+
+/// Updates the counters of refusals for overload.
+pub fn update_overload_metrics() {
+    /// Prevents two concurrent scrapes from counting the same refusal twice.
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _one = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    for queue in overload::Queue::ALL {
+        let counter = METRICS
+            .overload_refusals
+            .with_label_values(&[queue.as_str()]);
+        counter.inc_by(overload::refusals(queue).saturating_sub(counter.get()));
+    }
 }
 
 /// Updates the cluster and disk metrics.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::erased::{self, boxed};
+use base::overload::Entry;
 use common::byte_budget::Hold;
 use common::caller::{Owner, RequestId};
 use common::warnings::Warnings;
@@ -47,6 +48,7 @@ enum FirstWait {
 /// What an admitted execution holds.
 struct Reservation {
     meter: Arc<MeteredRun>,
+    backlog_entry: Option<Entry>,
     request_bytes: [Hold; 2],
     first_wait: FirstWait,
 }
@@ -92,7 +94,7 @@ impl Runs {
             // Poll inline, so that no other tokio task has to be woken before the reply is sent.
             Some(drive) if wait.is_none() && record.key.is_none() => tokio::select! {
                 biased;
-                () = drive_inline(drive, record.cancel.clone()) => {}
+                () = drive_inline(drive, Arc::clone(&record), routing.outlives_caller) => {}
                 // The record finishes before the future does if the outcome of a commit stays unknown.
                 _ = record.wait_finished(None) => {}
             },
@@ -206,6 +208,7 @@ impl Runs {
             Inserted::New(record, admitted) => (record, admitted),
             Inserted::Known(record) => return Ok((record, None)),
         };
+        record.slot_holder.set_backlog_entry(admitted.backlog_entry);
         let guard = FinishGuard {
             inner: Arc::clone(inner),
             record: Arc::clone(&record),
@@ -260,8 +263,15 @@ impl Runs {
             None if inner.draining() => return Err(Error::Draining),
             None => inner.quotas.begin(&request.owner)?,
         };
+        let backlog_entry = if routing.is_awaited && !routing.is_lookup_only {
+            let turns = lock.as_ref().map_or(0, SessionLock::runs_ahead);
+            Some(inner.admission.admit_awaited(&request.owner, turns)?)
+        } else {
+            None
+        };
         Ok(Reservation {
             meter: Arc::new(meter),
+            backlog_entry,
             request_bytes: self.hold_request(request)?,
             first_wait: match lock {
                 Some(lock) => FirstWait::SessionLock(lock, expected),

@@ -9,7 +9,6 @@ use sessions::phases::Phase;
 use stored_data::engines::EngineGate;
 use supervisor::{FinishedRun, RunHost as _, RunRequest};
 use tokio::runtime::Handle;
-use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
 use super::admission::{Admitted, RunSlot};
@@ -20,6 +19,7 @@ use super::record::{ExecutionEnd, ExecutionRecord};
 use super::reply::outcome;
 use super::runs::Inner;
 use super::template::TemplateStart;
+use super::types::Status;
 use crate::workspace::Workspace;
 
 /// The future that runs one execution. It must outlive its caller: if dropped midway, it could leave the record
@@ -27,34 +27,45 @@ use crate::workspace::Workspace;
 pub(super) type ExecutionFuture = BoxFuture<'static, ()>;
 
 /// Polls `drive` in the caller's task. If the caller drops this future, the execution is cancelled and `drive` moves
-/// to a background task until the worker process is gone.
+/// to a background task until the worker process is gone. With `outlives_caller`, only a queued one is cancelled.
 pub(super) fn drive_inline(
     drive: ExecutionFuture,
-    cancel: CancellationToken,
+    record: Arc<ExecutionRecord>,
+    outlives_caller: bool,
 ) -> impl Future<Output = ()> {
-    struct DetachOnDrop(Option<ExecutionFuture>, CancellationToken);
+    struct DetachOnDrop {
+        drive: Option<ExecutionFuture>,
+        record: Arc<ExecutionRecord>,
+        outlives_caller: bool,
+    }
     impl Drop for DetachOnDrop {
         fn drop(&mut self) {
             // Without a runtime the process is shutting down, and `FinishGuard` finishes the record.
             if let Some((drive, runtime)) = self
-                .0
+                .drive
                 .take()
                 .and_then(|drive| Some((drive, Handle::try_current().ok()?)))
             {
-                self.1.cancel();
+                if !self.outlives_caller || self.record.status() == Status::Queued {
+                    self.record.cancel.cancel();
+                }
                 runtime.spawn(drive);
             }
         }
     }
-    let guard = DetachOnDrop(Some(drive), cancel);
+    let guard = DetachOnDrop {
+        drive: Some(drive),
+        record,
+        outlives_caller,
+    };
     async move {
         let mut guard = guard;
         guard
-            .0
+            .drive
             .as_mut()
             .expect("the future is present until it completes")
             .await;
-        guard.0 = None;
+        guard.drive = None;
     }
 }
 
@@ -73,6 +84,8 @@ impl Drop for FinishGuard {
             self.inner.finish(&self.record, outcome::internal_error());
         }
         self.record.context.memory.release();
+        // A cancellation may have finished the record before it got its entry.
+        self.record.slot_holder.set_backlog_entry(None);
         // No commit is pending any more, so the marker and the history now decide what a retry gets.
         if self.record.is_interrupted() {
             self.inner.registry.release_key(&self.record);
@@ -81,8 +94,9 @@ impl Drop for FinishGuard {
 }
 
 impl FinishGuard {
-    /// Waits for a run slot and for memory. Returns `None` if the execution is cancelled first.
+    /// Waits for a run slot and for memory. Returns `None` if the execution is cancelled or refused first.
     pub(super) async fn acquire_slot(&self, admitted: Admitted) -> Option<RunSlot> {
+        self.unless_overdue()?;
         let run_slot = match admitted {
             Admitted::Now(run_slot) => Some(run_slot),
             Admitted::Queued(slot) => tokio::select! {
@@ -91,11 +105,19 @@ impl FinishGuard {
                     self.inner.finish(&self.record, outcome::cancelled());
                     None
                 }
-                run_slot = slot.acquire() => Some(run_slot),
+                run_slot = slot.acquire() => self.unless_overdue().map(|()| run_slot),
             },
         }?;
         self.inner.memory.admit().await;
         Some(run_slot)
+    }
+
+    /// Finishes an execution that has waited too long on an overloaded node, and returns `None` for it.
+    fn unless_overdue(&self) -> Option<()> {
+        let checked = self.record.slot_holder.check_overdue();
+        checked
+            .map_err(|error| self.inner.finish(&self.record, error))
+            .ok()
     }
 }
 

@@ -51,6 +51,9 @@ pub enum Error {
         /// Estimated time until a run slot is free.
         retry_after_ms: u64,
     },
+    /// The run would wait too long.
+    #[error("this node is overloaded: runs wait for about {} s", .0.wait_ms.div_ceil(1000))]
+    Overloaded(base::overload::Refusal),
     /// The requests of unfinished executions use too much memory.
     #[error(
         "this node is overloaded: your unfinished executions and requests have used up their share of its {mb_max} MiB"
@@ -261,7 +264,9 @@ impl CallerError for Error {
             Self::Unreachable { .. } => ErrorCode::NodeUnreachable,
             Self::NodeNotFound { .. } => ErrorCode::NodeNotFound,
             Self::NotMember => ErrorCode::NotMember,
-            Self::QueueFull { .. } | Self::QueueLarge { .. } => ErrorCode::QueueFull,
+            Self::QueueFull { .. } | Self::QueueLarge { .. } | Self::Overloaded(_) => {
+                ErrorCode::QueueFull
+            }
             Self::IdempotencyConflict { .. } => ErrorCode::IdempotencyConflict,
             Self::IdempotencyKeyLength { .. }
             | Self::LimitTooSmall { .. }
@@ -301,6 +306,7 @@ impl CallerError for Error {
             Self::QueueFull { retry_after_ms, .. } | Self::QueueLarge { retry_after_ms, .. } => {
                 Some(*retry_after_ms)
             }
+            Self::Overloaded(refusal) => Some(refusal.retry_after_ms()),
             Self::OverQuota(error) => error.retry_after_ms(),
             Self::Session(error) => error.retry_after_ms(),
             // The remote message states when to retry. The default of one second would be too early.
@@ -351,6 +357,7 @@ impl CallerError for Error {
             Self::QueueFull { .. } | Self::QueueLarge { .. } => {
                 return Some(HintName::QueueFull.into());
             }
+            Self::Overloaded(_) => "nothing ran: retry a little later, with fewer runs at once",
             Self::IdempotencyConflict { .. } => {
                 "use a new key for a new request, or repeat the first request unchanged"
             }

@@ -99,6 +99,19 @@ impl Runs {
         self.inner.admission.expect_run(owner)
     }
 
+    /// Whether this node is refusing the owner's runs for their expected wait.
+    pub(crate) fn is_overloaded(&self, owner: &Owner) -> bool {
+        self.inner.admission.load(owner) == base::overload::Load::Overloaded
+    }
+
+    /// Fails if this node is refusing the owner's runs for overload. It spares a costly request its preparation.
+    ///
+    /// # Errors
+    /// A run would wait too long.
+    pub fn check_overload(&self, owner: &Owner) -> Result<(), super::Error> {
+        self.inner.admission.check_overload(owner)
+    }
+
     /// How many more concurrent runs the owner's quota allows, or `None` if it sets no limit.
     pub(crate) fn runs_left(&self, owner: &Owner) -> Option<u64> {
         let quotas = &self.inner.quotas;

@@ -71,6 +71,10 @@ pub struct RequestWire {
     access: Option<Arc<ClientAccess>>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     allows_large_code: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_awaited: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    outlives_caller: bool,
 }
 
 impl RequestWire {
@@ -103,6 +107,8 @@ impl RequestWire {
             is_handed_over: routing.is_handed_over,
             requires_marker: routing.requires_marker,
             routing_time: routing.elapsed,
+            is_awaited: routing.is_awaited,
+            outlives_caller: routing.outlives_caller,
         }
     }
 
@@ -140,6 +146,8 @@ impl RequestWire {
             requires_marker: self.requires_marker,
             replaces_marker: None,
             commits_files_of: None,
+            is_awaited: self.is_awaited,
+            outlives_caller: self.outlives_caller,
             elapsed: self.routing_time,
         };
         (request, routing)

@@ -20,11 +20,23 @@ pub struct RoutingState {
     pub replaces_marker: Option<ExecutionId>,
     /// Set for the node's own run that commits the files of that session's background processes. It is never sent.
     pub commits_files_of: Option<SessionId>,
+    /// A caller waits for the reply, so the run is refused if it would wait too long.
+    pub is_awaited: bool,
+    /// If the caller leaves, the run is cancelled only while it is queued.
+    pub outlives_caller: bool,
     /// The time that it took to find the run's node.
     pub elapsed: Duration,
 }
 
 impl RoutingState {
+    /// The state of a new request whose caller waits for the reply.
+    pub fn awaited() -> Self {
+        Self {
+            is_awaited: true,
+            ..Self::default()
+        }
+    }
+
     /// Whether the run may still be handed over to another node.
     pub(crate) fn allows_handover(&self) -> bool {
         !self.is_handed_over && !self.is_lookup_only

@@ -2,13 +2,19 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use base::overload::{Entry, Stage};
 use supervisor::SchedulingClass;
 
-use super::admission::{ReleasedSlot, RunSlot};
+use super::admission::{ReleasedSlot, RunSlot, overloaded};
+use super::error::Error;
 
 /// One execution's run slot. It is released while the code only waits for a reply or a timer.
 #[derive(Default)]
-pub(super) struct SlotHolder(Mutex<RunSlotState>);
+pub(super) struct SlotHolder {
+    state: Mutex<RunSlotState>,
+    /// Set until the execution ends, if its caller waits.
+    backlog_entry: Mutex<Option<Entry>>,
+}
 
 #[derive(Default)]
 enum RunSlotState {
@@ -24,11 +30,34 @@ enum RunSlotState {
 
 impl SlotHolder {
     fn state(&self) -> MutexGuard<'_, RunSlotState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn backlog_entry(&self) -> MutexGuard<'_, Option<Entry>> {
+        (self.backlog_entry.lock()).unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets the execution's entry in the backlog. `None` removes it.
+    pub fn set_backlog_entry(&self, entry: Option<Entry>) {
+        *self.backlog_entry() = entry;
+    }
+
+    /// Fails if the execution has waited too long on an overloaded node.
+    pub fn check_overdue(&self) -> Result<(), Error> {
+        let checked = self.backlog_entry().as_ref().map(Entry::check_overdue);
+        checked.unwrap_or(Ok(())).map_err(overloaded)
+    }
+
+    /// Tells the backlog where the execution is.
+    pub fn enter(&self, stage: Stage) {
+        if let Some(entry) = &mut *self.backlog_entry() {
+            entry.enter(stage);
+        }
     }
 
     /// Stores the slot when the execution starts.
     pub fn take(&self, run_slot: RunSlot) {
+        self.enter(Stage::Served);
         *self.state() = RunSlotState::Here(run_slot);
     }
 
@@ -60,6 +89,14 @@ impl SlotHolder {
         }
     }
 
+    /// Waits for the answer to a blocking call, during which the run keeps its slot but needs no CPU.
+    pub async fn while_blocked<T>(&self, answer: impl Future<Output = T>) -> T {
+        self.enter(Stage::Away);
+        let answer = answer.await;
+        self.enter(Stage::Served);
+        answer
+    }
+
     /// Frees the slot once the code has finished.
     pub fn leave(&self) {
         let left = std::mem::take(&mut *self.state());
@@ -68,6 +105,7 @@ impl SlotHolder {
 
     /// Records that the code waits. `own_bytes` is the run's private memory.
     pub fn start_waiting(&self, own_bytes: u64) {
+        self.enter(Stage::Away);
         let mut state = self.state();
         *state = match std::mem::take(&mut *state) {
             RunSlotState::Here(run_slot) => RunSlotState::Waiting(run_slot, own_bytes),
@@ -89,6 +127,7 @@ impl SlotHolder {
 
     /// Records that the code has resumed on its own, whether or not a slot is free.
     pub fn resume_without_slot(&self) {
+        self.enter(Stage::Served);
         let mut state = self.state();
         *state = match std::mem::take(&mut *state) {
             RunSlotState::Away(away) => RunSlotState::Here(away.resume_without_slot()),
@@ -107,6 +146,7 @@ impl SlotHolder {
             // The run has kept its slot, so only its wait ends.
             return self.resume_without_slot();
         };
+        self.enter(Stage::Served);
         let run_slot = waits.acquire().await;
         let mut state = self.state();
         if matches!(*state, RunSlotState::Away(_)) {

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use base::overload::Stage;
 use sessions::phases::Phase;
 use sessions::{AttemptOutcome, EarlierRun, RunOutcome, SessionLock, StatefulRun};
 use supervisor::{RunHost as _, SchedulingClass};
@@ -48,6 +49,7 @@ pub(super) async fn run_stateful(
     if let Some(session) = lock.moving_session()
         && !record.context.is_housekeeping
     {
+        record.slot_holder.enter(Stage::Away);
         let prepare = engine_move::prepare(&guard, lock.sessions(), session);
         match record.cancel.run_until_cancelled(prepare).await {
             Some(Ok(notice)) => move_notice = notice,
@@ -57,6 +59,7 @@ pub(super) async fn run_stateful(
     }
     drop(session_wait);
     record.context.phases.enter(Phase::Queue);
+    record.slot_holder.enter(Stage::Queued);
     let admitted = match inner.admission.admit(&record.owner, run.task.is_some()) {
         Ok(admitted) => admitted,
         Err(error) => return inner.finish(record, error),

@@ -29,7 +29,7 @@ impl Chat {
     pub async fn run(&self, language: Language, code: String) -> Result<ModelReply, Error> {
         Box::pin(self.prepare_session()).await?;
         let request = self.request(language, code);
-        let execution = Box::pin(self.services.executions.run(request, None)).await?;
+        let execution = self.services.executions.run_awaited(request).await?;
         let mut reply = ModelReply::of_run(&execution.reply).expect("the run has finished");
         for image in &reply.images {
             let bytes = image.base64.0.clone();

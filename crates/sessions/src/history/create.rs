@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use base::erased::boxed;
+use cluster::node::WritePermit;
 use cluster::proto::command::Kind;
 use cluster::proto::reply::Outcome;
 use cluster::proto::{CreateSession, HostList, SessionRecord};
 use cluster::state::are_labels;
 use common::caller::Caller;
 use stored_data::internal_error::BrokenInvariant;
+use stored_data::proposal::admit_write;
 
 use crate::allowlists::Allowlists;
 use crate::ownership::check_name;
@@ -67,6 +69,15 @@ pub(crate) fn allowlists_of(record: &SessionRecord) -> Allowlists {
 }
 
 impl Sessions {
+    /// Admits a caller's request to create or change a session. The node also creates sessions to save work that it
+    /// has done, so [`Self::create`] itself is never refused for overload.
+    ///
+    /// # Errors
+    /// The write would wait too long.
+    pub async fn admit_write(&self, caller: &Caller) -> Result<WritePermit, Error> {
+        Ok(admit_write(&self.inner.cluster, caller, 0).await?)
+    }
+
     /// Creates a session, either empty or forked from a point in another session's history.
     ///
     /// # Errors

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::node::Cluster;
 use common::caller::Owner;
-use common::fair_semaphore::{FairPermit, FairSemaphore};
+use common::fair_queue::{FairQueue, QueuePermit};
 use futures::future::BoxFuture;
 use stored_data::engines::EngineGate;
 use stored_data::quotas::{MeteredRun, Quotas};
@@ -26,17 +26,17 @@ pub(super) struct Inspector {
     cluster: Cluster,
     /// Answers the worker's blocking calls. Without it, they all fail.
     pub files: Option<Arc<dyn RunHost + Send>>,
-    _permit: Arc<FairPermit>,
+    _permit: Arc<QueuePermit>,
 }
 
 impl Inner {
     /// Waits for one of `permits`.
     pub(super) async fn inspector(
         &self,
-        permits: &FairSemaphore,
+        permits: &FairQueue,
         owner: &Owner,
     ) -> Result<Inspector, Error> {
-        let permit = permits.acquire_within(owner, PERMIT_TIMEOUT).await;
+        let permit = permits.enter(owner, PERMIT_TIMEOUT).await;
         let permit = permit.ok_or(Error::Busy {
             operations: "reads of sessions",
         })?;

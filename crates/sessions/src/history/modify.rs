@@ -141,6 +141,7 @@ impl Sessions {
         to: String,
         replace: bool,
     ) -> Result<SessionInfo, Error> {
+        let _permit = self.admit_write(caller).await?;
         let deadline = caller.deadline();
         check_name(&to)?;
         crate::refuse_dot_name(&to)?;

@@ -21,6 +21,14 @@ impl SessionLock {
         matches!(&self.kind, Kind::Session { slot, .. } if slot.held().is_none())
     }
 
+    /// The number of the session's runs that preceded this one when it was queued.
+    pub fn runs_ahead(&self) -> usize {
+        match &self.kind {
+            Kind::Session { slot, .. } => slot.runs_ahead,
+            Kind::Heap(_) | Kind::Private(_) => 0,
+        }
+    }
+
     /// Whether the lock is held and its session has a warm process.
     pub fn is_warm(&self) -> bool {
         matches!(&self.kind, Kind::Session { slot, .. } if slot.held().is_some_and(|state| state.process.is_some()))

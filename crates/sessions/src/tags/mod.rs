@@ -16,7 +16,7 @@ use cluster::state::{PAGE_ROWS_MAX, TAG_VALUE_BYTES_MAX};
 use common::caller::{Caller, Owner};
 use common::util::reserved_key;
 use serde_json::value::RawValue;
-use stored_data::proposal::{Proposal, Verdict};
+use stored_data::proposal::{Proposal, Verdict, admit_write};
 use stored_data::quotas::OverQuota;
 
 pub use self::error::Error;
@@ -123,6 +123,7 @@ impl Tags {
         if let Some(heap) = heap {
             self.require_heap_access(&caller.owner, heap).await?;
         }
+        let _permit = admit_write(&self.cluster, caller, bytes).await?;
         let put = PutTag {
             name: caller.name(&name).as_stored().to_owned(),
             value: value.as_bytes().to_vec(),
@@ -167,6 +168,7 @@ impl Tags {
         if_version: Option<u64>,
     ) -> Result<u64, Error> {
         check(&name)?;
+        let _permit = admit_write(&self.cluster, caller, 0).await?;
         let kind = Kind::DeleteTag(DeleteTag {
             name: caller.name(&name).as_stored().to_owned(),
             if_version,

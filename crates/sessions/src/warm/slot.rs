@@ -67,6 +67,8 @@ pub struct SlotLock {
     session: SessionId,
     slot: Arc<Slot>,
     lock: Lock,
+    /// The number of runs that held or were waiting for the lock when this one was queued.
+    pub runs_ahead: usize,
     /// A task's run may have none, because it is never rejected.
     _permit: Option<FairPermit>,
 }
@@ -111,7 +113,7 @@ impl WarmPool {
         is_task: bool,
     ) -> Result<SlotLock, Error> {
         let permit = self.waiting.try_acquire(owner);
-        let slot = {
+        let (runs_ahead, slot) = {
             let mut slots = self.slots();
             if slots.len() >= NAMES_MAX + self.count() {
                 // Drop the slots that have neither a process nor a waiting run.
@@ -127,12 +129,12 @@ impl WarmPool {
                 return Err(Error::QueueFull { waiting_max });
             }
             // Increment while the map is locked, so that a slot with a waiting run is never dropped.
-            slot.waiting.fetch_add(1, Ordering::Relaxed);
-            slot
+            (slot.waiting.fetch_add(1, Ordering::Relaxed), slot)
         };
         Ok(SlotLock {
             session,
             lock: Lock::of(&slot),
+            runs_ahead,
             slot,
             _permit: permit,
         })

@@ -15,7 +15,7 @@ const OVERLOAD_QUEUE_LENGTH: f64 = 0.5;
 /// Why a run should leave its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::executions) enum Reason {
-    /// The run would be rejected.
+    /// The run would be rejected, or would wait for seconds.
     QueueFull {
         /// Whether a move would end a warm process.
         is_warm: bool,
@@ -27,7 +27,7 @@ pub(in crate::executions) enum Reason {
 }
 
 impl Reason {
-    /// Whether the run is rejected if it stays.
+    /// Whether the run may be rejected if it stays.
     pub(crate) fn is_queue_full(self) -> bool {
         matches!(self, Self::QueueFull { .. })
     }

@@ -32,6 +32,8 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a peer gets no offers after it declined one, and after it did not answer.
 const DECLINED_PAUSE: Duration = Duration::from_millis(50);
 const SILENT_PAUSE: Duration = Duration::from_secs(2);
+/// The pause after a declined offer while this node refuses runs, so that few refusals wait for an offer.
+const OVERLOADED_PAUSE: Duration = Duration::from_secs(1);
 /// How long an accepted offer counts as load if its run does not arrive.
 const RESERVATION_TTL: Duration = Duration::from_secs(2);
 /// The time until a run on another node appears in its owner's usage here: two liveness reports.
@@ -152,6 +154,11 @@ impl Placement {
             engine_id,
             rebalances: reason == Reason::Imbalance,
         };
+        let declined_pause = if run.is_overloaded {
+            OVERLOADED_PAUSE
+        } else {
+            DECLINED_PAUSE
+        };
         drop(run);
         let deadline = Instant::now() + SEARCH_TIMEOUT;
         for attempt in 0..OFFERS_MAX {
@@ -172,7 +179,7 @@ impl Placement {
                     return Some(Destination { node, incarnation });
                 }
                 Pause {
-                    until: Instant::now() + DECLINED_PAUSE,
+                    until: Instant::now() + declined_pause,
                     utilization,
                 }
             } else {

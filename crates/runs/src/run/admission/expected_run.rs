@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use base::overload::Load;
 use common::caller::Owner;
 
 use super::Admission;
@@ -12,13 +13,16 @@ pub(crate) struct ExpectedRun {
     admission: Arc<Admission>,
     /// The number of running, queued and expected runs before this one.
     pub runs_ahead: usize,
-    /// Whether the run would be rejected.
+    /// Whether the run would be rejected, or would wait for seconds.
     pub is_queue_full: bool,
+    /// Whether the owner's runs are being refused for their expected wait.
+    pub is_overloaded: bool,
 }
 
 impl Admission {
     /// Announces a run of this owner.
     pub(crate) fn expect_run(self: &Arc<Self>, owner: &Owner) -> ExpectedRun {
+        let load = self.load(owner);
         let mut state = self.state();
         let expected = state.expected;
         state.expected += 1;
@@ -33,7 +37,9 @@ impl Admission {
         ExpectedRun {
             admission: Arc::clone(self),
             runs_ahead: self.runs_max - free + scheduler.queued() + expected,
-            is_queue_full: scheduler.vacancies(owner, self.queue_max, now) <= expected,
+            is_queue_full: load != Load::Normal
+                || scheduler.vacancies(owner, self.queue_max, now) <= expected,
+            is_overloaded: load == Load::Overloaded,
         }
     }
 }

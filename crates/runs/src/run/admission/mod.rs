@@ -17,6 +17,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use base::chat_names::account_of;
+use base::overload::{self, Backlog, Entry, Load, Queue, Refusal};
 use cluster::state::CallerKeys;
 use common::caller::Owner;
 use common::fair_semaphore::FairSemaphore;
@@ -30,9 +32,14 @@ pub(super) use self::waiter::SlotWaiter;
 use super::error::Error;
 use crate::metrics;
 
+/// The runs for each CPU that hardly delay each other, because a run also waits for the node and for its commit.
+const PARALLEL_RUNS_PER_CPU: usize = 2;
+
 /// A fixed number of run slots behind a bounded queue. Owners are served fairly, and each owner's runs in order.
 pub(super) struct Admission {
     state: Mutex<State>,
+    /// The runs whose callers wait, from their acceptance to their end.
+    backlog: Backlog,
     runs_max: usize,
     queue_max: usize,
     tasks_waiting_for_session: AtomicUsize,
@@ -78,7 +85,9 @@ impl Drop for SessionWaitGuard {
 impl Admission {
     pub fn new(runs_max: usize, queue_max: usize, away: ReleasedRunLimits) -> Arc<Self> {
         let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        let parallel = runs_max.min(cpus * PARALLEL_RUNS_PER_CPU);
         Arc::new(Self {
+            backlog: Backlog::new(Queue::Runs, parallel as u64, runs_max as u64),
             state: Mutex::new(State {
                 turns: FairScheduler::new(runs_max, cpus),
                 pace: RetryEstimator::default(),
@@ -117,8 +126,26 @@ impl Admission {
         Err(self.reject())
     }
 
+    /// Admits a run whose caller waits, unless that would take too long. `turns` runs of its session precede it.
+    pub fn admit_awaited(&self, owner: &Owner, turns: usize) -> Result<Entry, Error> {
+        let admitted = (self.backlog).admit(account_of(owner.record()), 1, turns as u64);
+        admitted.map_err(overloaded)
+    }
+
+    /// How long the owner's next run would wait.
+    pub fn load(&self, owner: &Owner) -> Load {
+        self.backlog.load(account_of(owner.record()))
+    }
+
+    /// Fails if the owner's awaited runs are being refused, and the next one would be too.
+    pub fn check_overload(&self, owner: &Owner) -> Result<(), Error> {
+        let checked = self.backlog.check(account_of(owner.record()));
+        checked.map_err(overloaded)
+    }
+
     /// Counts a rejected run and returns its error.
     pub fn reject(&self) -> Error {
+        overload::count_refusal(Queue::Runs);
         metrics::execution_refused();
         Error::QueueFull {
             queue_max: self.queue_max,
@@ -186,6 +213,12 @@ impl Admission {
             drop(waiter.send(slot));
         }
     }
+}
+
+/// Counts a run that was refused for its wait, and returns its error.
+pub(super) fn overloaded(refusal: Refusal) -> Error {
+    metrics::execution_refused();
+    Error::Overloaded(refusal)
 }
 
 #[cfg(test)]

@@ -173,6 +173,7 @@ impl ExecutionRecord {
             execution.reply.retained_bytes() + output_bytes
         };
         self.slot_holder.leave();
+        self.slot_holder.set_backlog_entry(None);
         self.meter.end();
         self.finished.notify_waiters();
         self.printed.notify_waiters();

@@ -120,7 +120,10 @@ impl ExecutionRecord {
         if let Some(part) = self.context.parts.of_topic(call.topic()) {
             scope.has_used_part.store(true, Ordering::Relaxed);
             self.slot_holder.calls_out();
-            return part.answer(call, scope);
+            return self
+                .slot_holder
+                .while_blocked(part.answer(call, scope))
+                .boxed();
         }
         match call.topic() {
             Topic::Secret => self.context.secrets.answer(call),

@@ -107,7 +107,6 @@ pub async fn metrics_text(
     metrics::update_cluster_metrics(&state.cluster.status(), state.cluster.proposals_open());
     metrics::update_memory_metrics(state.executions.runs().memory());
     metrics::update_overload_metrics();
-    metrics::update_memory_metrics(&state.executions.runs().memory().stats());
     let workers = state.workers.stats();
     metrics::update_worker_metrics(
         workers.ready,

@@ -6,6 +6,7 @@
 //! * `log` stores the log, the vote and the committed index in files; `state` stores the result of `apply` in sled.
 //! * `archive` exports the state and the log, and restores a new cluster from them.
 //! * `peers` has the authenticated channels between nodes; `leader` has the work that only the leader does.
+//! * `runtimes` keeps Raft apart from the work of users.
 //! * `majority` decides whether enough voters agree.
 //! * `architecture` derives the CPU architecture of nodes and engines.
 //! * `schedule` computes the times of recurring tasks.
@@ -24,6 +25,7 @@ mod own_names;
 pub mod peers;
 pub mod proto;
 pub mod raft;
+mod runtimes;
 pub mod schedule;
 pub mod state;
 pub mod types;

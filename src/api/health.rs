@@ -1,7 +1,7 @@
 //! The health, liveness and readiness routes.
 
 use axum::extract::State;
-use axum::http::{StatusCode, Uri};
+use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use common::caller::{Caller, Role};
@@ -227,9 +227,15 @@ pub async fn livez() -> &'static str {
         HealthProblems,
     )
 )]
-pub async fn readyz(State(state): State<Services>) -> (StatusCode, String) {
+pub async fn readyz(State(state): State<Services>) -> impl IntoResponse {
     let status = state.ready.for_clients(state.audit.as_ref());
-    (http_status(status), format!("{}\n", status.as_str()))
+    // Only a new connection is answered while the node is busy, so a load balancer must not keep this one.
+    let closes = [(header::CONNECTION, "close")];
+    (
+        http_status(status),
+        closes,
+        format!("{}\n", status.as_str()),
+    )
 }
 
 async fn problems(surveyor: &Surveyor, caller: &Caller) -> Option<Vec<ClusterProblem>> {

@@ -69,7 +69,7 @@ mod tool_search;
 
 use std::any::Any;
 
-pub(crate) use access::base_url;
+pub(crate) use access::{HEALTH_PATHS, base_url};
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use base::runtime_thread::RuntimeThread;
 use cluster::node::{Cluster, Failure, NodeDetails, Options, Phase};
 use common::config::{ClusterConfig, Config};
 use runs::metrics;
@@ -22,15 +23,23 @@ const SCRATCH_LOG_BYTES: u64 = 8 << 20;
 const READINESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Starts the cluster node. Later failures are reported through its phase.
+///
+/// A node with a cluster port gets a thread for Raft. Any other only keeps its lease, for which `health_thread` has time.
 pub(super) async fn start(
     config: &Config,
     home: &DataDirectory,
     http: Option<SocketAddr>,
     engine: &Engine,
     outside: Option<::cluster::node::ArchiveWait>,
+    health_thread: &RuntimeThread,
 ) -> anyhow::Result<Cluster> {
     let of = &config.cluster;
     let credentials = of.credentials.load()?;
+    let urgent_thread = match of.listen {
+        Some(_) => (RuntimeThread::start("raft", supervisor::request_low_latency).await)
+            .context("cannot start the thread for Raft")?,
+        None => health_thread.clone(),
+    };
     let options = Options {
         directory: home.path().to_owned(),
         name: of.name.clone(),
@@ -51,6 +60,7 @@ pub(super) async fn start(
             false => of.snapshot_log_bytes.min(SCRATCH_LOG_BYTES),
         },
         on_log_thread_start: supervisor::request_low_latency,
+        urgent_thread: Some(urgent_thread),
         log_segment_bytes: match home.is_persistent() {
             true => LOG_SEGMENT_BYTES,
             false => SCRATCH_LOG_BYTES,

@@ -1,7 +1,9 @@
 //! Accepts TCP connections and serves HTTP/1.1 on them, with optional TLS and graceful shutdown.
 
 use std::convert::Infallible;
+use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsFd as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +11,7 @@ use axum::Router;
 use axum::extract::ConnectInfo;
 use axum::http::Request;
 use axum::response::Response;
+use base::jobs::Jobs;
 use base::tls::HttpCertificate;
 use common::byte_budget::ByteBudget;
 use hyper::body::Incoming;
@@ -18,13 +21,16 @@ use hyper_util::service::TowerToHyperService;
 use service::access::OPEN_REQUESTS_MAX;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tower::{Service, ServiceExt as _};
 
 use super::handshake;
 use super::paced_stream::PacedStream;
+use super::standby::Standby;
 use super::timeouts::{READ_TIMEOUTS, ReadTimeouts};
 use crate::api::ReplyReader;
 
@@ -36,76 +42,151 @@ const BUFFER_BYTES_MAX: usize = 128 << 10;
 /// Delay after a failed `accept`, for example when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Serves each connection in a task tracked by `connections`, until `closing` is cancelled. Idle connections then close
-/// immediately, and busy ones close after their current response.
-pub(super) async fn serve(
-    listener: TcpListener,
+/// A client's connection, after the TLS handshake if there is one.
+pub(super) type ClientStream = Either<PacedStream, Box<TlsStream<PacedStream>>>;
+
+/// What handlers know about the other end of a connection.
+pub(super) struct Client {
+    peer: SocketAddr,
+    reader: ReplyReader,
+}
+
+/// What the connections of one listener share.
+pub(super) struct Port {
     certificate: Option<HttpCertificate>,
     router: Router,
     in_flight: ByteBudget,
-    closing: CancellationToken,
-    connections: TaskTracker,
-) {
-    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    loop {
-        let permit = Arc::clone(&permits)
-            .acquire_owned()
-            .await
-            .expect("the semaphore is never closed");
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            () = closing.cancelled() => return,
-        };
-        match accepted {
-            Ok((stream, peer)) => {
-                let served = connection(
-                    stream,
-                    peer,
-                    certificate.clone(),
-                    router.clone(),
-                    ReplyReader::new(in_flight.clone()),
-                    closing.clone(),
-                );
-                connections.spawn(async move {
-                    served.await;
-                    drop(permit);
-                });
-            }
-            Err(error) => {
-                tracing::warn!(%error, "can't accept a connection");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+    pub closing: CancellationToken,
+    pub connections: TaskTracker,
+    pub permits: Arc<Semaphore>,
+}
+
+impl Port {
+    /// Each connection will be served in a task tracked by `connections`, until `closing` is cancelled. Idle connections
+    /// then close immediately, and busy ones close after their current response.
+    pub fn new(
+        certificate: Option<HttpCertificate>,
+        router: Router,
+        in_flight: ByteBudget,
+        closing: CancellationToken,
+        connections: TaskTracker,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            certificate,
+            router,
+            in_flight,
+            closing,
+            connections,
+            permits: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
+        })
+    }
+
+    /// Starts accepting connections.
+    pub fn serve(
+        self: Arc<Self>,
+        listener: TcpListener,
+        standby: Standby,
+        jobs: &Jobs,
+    ) -> io::Result<()> {
+        standby.watch(&self, listener.as_fd().try_clone_to_owned()?.into(), jobs);
+        let connections = self.connections.clone();
+        let accepting = connections.track_future(self.accept_loop(listener, standby));
+        jobs.spawn("HTTP listener", accepting);
+        Ok(())
+    }
+
+    async fn accept_loop(self: Arc<Self>, listener: TcpListener, standby: Standby) {
+        loop {
+            let permit = Arc::clone(&self.permits)
+                .acquire_owned()
+                .await
+                .expect("the semaphore is never closed");
+            let accepted = tokio::select! {
+                accepted = listener.accept() => accepted,
+                () = self.closing.cancelled() => return,
+            };
+            match accepted {
+                Ok((stream, peer)) if standby.is_needed() => {
+                    standby.take(&self, stream.into_std(), peer, permit);
+                }
+                Ok((stream, peer)) => {
+                    let served = Arc::clone(&self).connection(stream, peer, permit);
+                    self.connections.spawn(served);
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "can't accept a connection");
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                }
             }
         }
     }
+
+    async fn connection(
+        self: Arc<Self>,
+        stream: TcpStream,
+        peer: SocketAddr,
+        _permit: OwnedSemaphorePermit,
+    ) {
+        if let Some((stream, client)) = self.open(stream, peer).await {
+            self.answer(stream, client, KeepAlive::Yes).await;
+        }
+    }
+
+    /// Prepares an accepted connection. Returns `None` if it has ended in its handshake.
+    pub async fn open(
+        &self,
+        stream: TcpStream,
+        peer: SocketAddr,
+    ) -> Option<(ClientStream, Client)> {
+        // Responses are small and written whole, so Nagle's algorithm would only add latency.
+        if let Err(error) = stream.set_nodelay(true) {
+            tracing::debug!(%error, "can't set TCP_NODELAY");
+        }
+        let reader = ReplyReader::new(self.in_flight.clone());
+        let stream = PacedStream::new(stream, reader.clone());
+        let client = Client { peer, reader };
+        let Some(certificate) = &self.certificate else {
+            return Some((Either::Left(stream), client));
+        };
+        // The handshake runs in the connection's task and under its permit, so a slow client delays no other.
+        let accepting = Box::pin(handshake::accept(stream, certificate));
+        let stream = self.closing.run_until_cancelled(accepting).await??;
+        Some((Either::Right(stream), client))
+    }
+
+    /// Answers the requests of a connection.
+    pub async fn answer(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+        client: Client,
+        keep_alive: KeepAlive,
+    ) {
+        let router = with_client(self.router.clone(), client);
+        let closing = self.closing.clone();
+        serve_http(stream, router, closing, READ_TIMEOUTS, keep_alive).await;
+    }
 }
 
-async fn connection(
-    stream: TcpStream,
-    peer: SocketAddr,
-    certificate: Option<HttpCertificate>,
+/// Whether a connection can carry more than one request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum KeepAlive {
+    Yes,
+    No,
+}
+
+/// Makes the client available to handlers.
+fn with_client(
     router: Router,
-    reader: ReplyReader,
-    closing: CancellationToken,
-) {
-    // Responses are small and written whole, so Nagle's algorithm would only add latency.
-    if let Err(error) = stream.set_nodelay(true) {
-        tracing::debug!(%error, "can't set TCP_NODELAY");
-    }
-    let stream = PacedStream::new(stream, reader.clone());
-    // Make the peer's address available to handlers.
-    let router = router.map_request(move |mut request: Request<Incoming>| {
+    Client { peer, reader }: Client,
+) -> impl Service<Request<Incoming>, Response = Response, Error = Infallible, Future: Send + 'static>
++ Clone
++ Send
++ 'static {
+    router.map_request(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(ConnectInfo(peer));
         request.extensions_mut().insert(reader.clone());
         request
-    });
-    let Some(certificate) = certificate else {
-        return serve_http(stream, router, closing, READ_TIMEOUTS).await;
-    };
-    // The handshake runs in the connection's task and under its permit, so a slow client delays no other.
-    let accepting = Box::pin(handshake::accept(stream, &certificate));
-    if let Some(stream) = closing.run_until_cancelled(accepting).await.flatten() {
-        serve_http(stream, router, closing, READ_TIMEOUTS).await;
-    }
+    })
 }
 
 async fn serve_http(
@@ -120,11 +201,13 @@ async fn serve_http(
     + 'static,
     closing: CancellationToken,
     silence: ReadTimeouts,
+    keep_alive: KeepAlive,
 ) {
     let (stream, timer) = silence.watch(stream);
     let served = http1::Builder::new()
         .timer(timer)
         .max_buf_size(BUFFER_BYTES_MAX)
+        .keep_alive(keep_alive == KeepAlive::Yes)
         .header_read_timeout(silence.idle_max)
         .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router))
         .with_upgrades();
@@ -144,7 +227,6 @@ async fn serve_http(
 
 #[cfg(test)]
 mod tests {
-    use std::io;
     use std::time::Instant;
 
     use axum::routing::get;
@@ -162,6 +244,11 @@ mod tests {
         answer: Arc<Notify>,
         closing: CancellationToken,
         connections: TaskTracker,
+        _jobs: Jobs,
+    }
+
+    fn unneeded_standby() -> Standby {
+        Standby::new(&tokio::runtime::Handle::current(), &Default::default())
     }
 
     async fn server() -> Server {
@@ -176,14 +263,15 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let (closing, connections) = (CancellationToken::new(), TaskTracker::new());
         let router = Router::new().route("/", route);
-        connections.spawn(serve(
-            listener,
+        let port = Port::new(
             None,
             router,
             ByteBudget::default(),
             closing.clone(),
             connections.clone(),
-        ));
+        );
+        let jobs = Jobs::default();
+        port.serve(listener, unneeded_standby(), &jobs).unwrap();
         connections.close();
         Server {
             address,
@@ -191,6 +279,7 @@ mod tests {
             answer,
             closing,
             connections,
+            _jobs: jobs,
         }
     }
 
@@ -243,7 +332,7 @@ mod tests {
             let (client, server) = tokio::io::duplex(1 << 10);
             let router = Router::new().route("/", get(async || "done"));
             let closing = CancellationToken::new();
-            tokio::spawn(serve_http(server, router, closing, silence));
+            tokio::spawn(serve_http(server, router, closing, silence, KeepAlive::Yes));
             client
         };
         let (mut idle, mut slow) = (open(), open());
@@ -283,14 +372,15 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let closing = CancellationToken::new();
         let router = Router::new().route("/", route);
-        tokio::spawn(serve(
-            listener,
+        let port = Port::new(
             None,
             router,
             ByteBudget::default(),
             closing,
             TaskTracker::new(),
-        ));
+        );
+        let jobs = Jobs::default();
+        port.serve(listener, unneeded_standby(), &jobs).unwrap();
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(REQUEST).await.unwrap();
         request.notified().await;

@@ -15,6 +15,7 @@ mod node;
 mod paced_stream;
 mod scratch;
 mod secrets;
+mod standby;
 mod stop;
 mod streams;
 mod timeouts;
@@ -25,13 +26,13 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use axum::Router;
-use base::erased;
 use base::jobs::Jobs;
 use base::tls::HttpCertificate;
 use common::byte_budget::ByteBudget;
 use common::config::Config;
+use futures::FutureExt as _;
 use service::Services;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -40,6 +41,7 @@ use self::data_directory::{DataDirectory, DirectoryInUse, DirectoryLookup};
 pub(crate) use self::embedded::with_temporary_node;
 use self::guests::Guests;
 use self::node::Node;
+use self::standby::Standby;
 use self::stop::ShutdownSignal;
 use crate::api;
 use crate::mcp::{self, StandardClient};
@@ -50,12 +52,16 @@ const CONNECTIONS_CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum wait at startup for a single-node cluster to become ready. After that, the node starts serving anyway.
 const SINGLE_NODE_READY_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Maximum number of connections that wait to be accepted. The kernel drops further attempts, and a health check among
+/// them would try again only after a second.
+const BACKLOG: u32 = 4096;
+
 /// Serves until a shutdown signal arrives or the stdio client disconnects.
 pub async fn run(config: Config) -> anyhow::Result<()> {
     let stop = ShutdownSignal::on_signals().context("can't listen for signals")?;
     // Bind first, to fail fast: a port that is already in use is the most common mistake.
-    let http = bind(&config, config.http.http_port).await?;
-    let sse = bind(&config, config.http.sse_port).await?;
+    let http = bind(&config, config.http.http_port)?;
+    let sse = bind(&config, config.http.sse_port)?;
     let certificate = certificates::load_http_certificate(&config.http)?;
     let mut client = config.http.is_off().then(mcp::standard_client);
     let home = match &mut client {
@@ -95,7 +101,8 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
         "secret reloads",
         secrets::reload_on_sighup(services.egress.clone(), secret_reloads),
     );
-    let mut follow = erased::spawn(cluster::track_readiness(services.clone()));
+    let health_runtime = node.health_thread.runtime();
+    let mut follow = health_runtime.spawn(cluster::track_readiness(services.clone()).boxed());
     if services.config.cluster.is_single_node() {
         // A single node depends on no peers, so wait briefly and be ready for the first request.
         let ready = async {
@@ -112,6 +119,7 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
         certificate,
         jobs: services.cluster.jobs().clone(),
         in_flight: services.in_flight.clone(),
+        standby: Standby::new(health_runtime, services.cluster.user_stalls()),
         open: TaskTracker::new(),
         closing: CancellationToken::new(),
     };
@@ -202,6 +210,7 @@ struct Connections {
     certificate: Option<HttpCertificate>,
     jobs: Jobs,
     in_flight: ByteBudget,
+    standby: Standby,
     open: TaskTracker,
     closing: CancellationToken,
 }
@@ -218,18 +227,14 @@ impl Connections {
             return Ok(());
         };
         announce(name, self.scheme, listener.local_addr()?);
-        let (closing, open) = (self.closing.clone(), self.open.clone());
-        let accept = listener::serve(
-            listener,
+        let port = listener::Port::new(
             self.certificate.clone(),
             routes(),
             self.in_flight.clone(),
-            closing,
-            open,
+            self.closing.clone(),
+            self.open.clone(),
         );
-        self.jobs
-            .spawn("HTTP listener", self.open.track_future(accept));
-        Ok(())
+        Ok(port.serve(listener, self.standby.clone(), &self.jobs)?)
     }
 
     /// Closes the connections, letting each finish its current response.
@@ -307,13 +312,21 @@ async fn serve_until_shutdown(
     }
 }
 
-async fn bind(config: &Config, port: Option<u16>) -> anyhow::Result<Option<TcpListener>> {
+fn bind(config: &Config, port: Option<u16>) -> anyhow::Result<Option<TcpListener>> {
     let Some(port) = port else { return Ok(None) };
     let address = SocketAddr::new(config.http.bind_host, port);
-    let listener = TcpListener::bind(address)
-        .await
-        .with_context(|| format!("can't listen on {address}"))?;
+    let listener = listen(address).with_context(|| format!("can't listen on {address}"))?;
     Ok(Some(listener))
+}
+
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
 }
 
 /// Prints the "listening on" line. Users wait for it, and tests that request port 0 read the address from it.

@@ -8,6 +8,7 @@ use ::cluster::node::Cluster;
 use anyhow::Context as _;
 use base::erased::spawn_blocking;
 use base::jobs::Jobs;
+use base::runtime_thread::RuntimeThread;
 use base::tls::HttpCertificate;
 use commands::Sandbox;
 use commands::checkout::delete_leftovers;
@@ -41,6 +42,8 @@ pub(super) struct Node {
     pub chat_mover: ChatMover,
     /// The task runner. Close it before the connections, so that callers still receive their tasks' results.
     pub runner: Runner,
+    /// Keeps the readiness up to date, and answers health checks while the runtime of users is stalled.
+    pub health_thread: RuntimeThread,
 }
 
 impl Node {
@@ -65,7 +68,10 @@ impl Node {
         };
         blobs::check_directory(home.path())?;
         let bucket = blobs::BucketParts::connect(&config.blobs).await?;
-        let started = start_workers_and_cluster(&config, home, http, bucket.as_ref(), stop);
+        let health_thread = (RuntimeThread::start("health", supervisor::request_low_latency).await)
+            .context("can't start the thread for health checks")?;
+        let started =
+            start_workers_and_cluster(&config, home, http, bucket.as_ref(), &health_thread, stop);
         let Some((workers, cluster)) = Box::pin(started).await? else {
             return Ok(None);
         };
@@ -112,6 +118,7 @@ impl Node {
             chat_mover: ChatMover::start(&jobs, &services),
             jobs,
             runner: Runner::start(&services.tasks, Arc::new(services.agents.clone())),
+            health_thread,
             services,
         };
         let cluster = &node.services.cluster;
@@ -240,6 +247,7 @@ async fn start_workers_and_cluster(
     home: &DataDirectory,
     http: Option<SocketAddr>,
     bucket: Option<&blobs::BucketParts>,
+    health_thread: &RuntimeThread,
     stop: &ShutdownSignal,
 ) -> anyhow::Result<Option<(Workers, Cluster)>> {
     let engine = engine(config.engine_file.as_deref())?;
@@ -252,7 +260,7 @@ async fn start_workers_and_cluster(
     };
     let start_cluster = async {
         let outside = bucket.and_then(blobs::BucketParts::archive_wait);
-        cluster::start(config, home, http, &engine, outside).await
+        cluster::start(config, home, http, &engine, outside, health_thread).await
     };
     // A node that cannot run code must not join others or restore a bucket. Without either, the order does not matter.
     if config.cluster.is_single_node() && config.cluster.listen.is_none() && bucket.is_none() {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use base::jobs::Jobs;
 use base::names::Writer;
+use base::stalls::StallMeter;
 use openraft::async_runtime::{Instant as _, WatchReceiver as _};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
@@ -33,6 +34,7 @@ use crate::membership::founding_level::reported_level;
 use crate::peers::Peers;
 use crate::proto::command::Kind;
 use crate::raft::{LeaderContact, RaftSlot, Vacancy};
+use crate::runtimes::Runtimes;
 use crate::state::{Feature, LEVEL_MIN, StateReader, command_level, preferred_feature};
 use crate::types::{Raft, RaftMetrics};
 
@@ -81,6 +83,9 @@ pub(crate) struct Core {
     pub confirmed: watch::Sender<Option<Instant>>,
     pub phase: watch::Sender<Phase>,
     pub version_check: watch::Sender<VersionCheck>,
+    pub runtimes: Runtimes,
+    /// The stalls of the runtime that serves users.
+    pub user_stalls: StallMeter,
     /// The background loops.
     pub jobs: Jobs,
     /// The tasks that end by themselves once `stop` is cancelled.

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use base::erased::spawn_blocking;
 use base::names::Writer;
 use openraft::async_runtime::WatchReceiver as _;
+use tokio::sync::Notify;
 use tokio::time::MissedTickBehavior;
 
 use super::core::{Core, MemberParts};
@@ -33,6 +34,7 @@ use crate::proto::peer_client::PeerClient;
 use crate::proto::reply::Outcome;
 use crate::proto::report_reply::Standing;
 use crate::proto::{NodeDown, PromoteRequest, ReportRequest};
+use crate::runtimes::Runtimes;
 use crate::types::Member;
 
 /// Timeout for one proposal, after which a loop reevaluates what to do.
@@ -49,16 +51,34 @@ pub(super) const RETRY: Duration = Duration::from_millis(300);
 
 /// Spawns all background loops. They stop with the node.
 pub(super) fn spawn_all(core: &Arc<Core>) {
+    let Runtimes {
+        users,
+        raft,
+        urgent,
+    } = &core.runtimes;
     let (jobs, core) = (&core.jobs, || Arc::clone(core));
-    jobs.spawn("peer addresses", address_loop(core()));
-    jobs.spawn("Raft monitor", fatal_loop(core()));
-    jobs.spawn("version check", version_check_loop(core()));
-    jobs.spawn("liveness reports", report_loop(core()));
-    jobs.spawn("failure detection", liveness_loop(core()));
+    let reported = Arc::new(Notify::new());
+    let reports = report_loop(core(), Arc::clone(&reported));
+    // These loops keep time, or keep the members in contact. None of them may do work that grows with the load.
+    jobs.spawn_on(urgent, "peer addresses", address_loop(core()));
+    jobs.spawn_on(raft, "Raft monitor", fatal_loop(core()));
+    jobs.spawn_on(raft, "version check", version_check_loop(core()));
+    jobs.spawn_on(urgent, "liveness reports", reports);
+    jobs.spawn_on(urgent, "failure detection", liveness_loop(core()));
+    jobs.spawn_on(urgent, "leader changes", log_leader_changes_loop(core()));
+    jobs.spawn_on(urgent, "leadership transfer", hand_over_loop(core()));
+    jobs.spawn_on(urgent, "peer locator", locator_loop(core()));
+    jobs.spawn_on(urgent, "probes", probe_loop(core()));
+    jobs.spawn_on(urgent, "succession", succession_loop(core()));
+    jobs.spawn_on(urgent, "Raft ticks", tick_switch_loop(core()));
+
+    let _entered = users.enter();
+    jobs.spawn(
+        "watermarks and level",
+        record_keeping_loop(core(), reported),
+    );
     jobs.spawn("disk monitor", disk_loop(core()));
     jobs.spawn("disk forecast", forecast_loop(core()));
-    jobs.spawn("leader changes", log_leader_changes_loop(core()));
-    jobs.spawn("leadership transfer", hand_over_loop(core()));
     jobs.spawn("task scheduler", task_loop(core()));
     jobs.spawn("schedule rewinds", rewind_loop(core()));
     jobs.spawn("garbage collection", garbage_loop(core()));
@@ -68,11 +88,7 @@ pub(super) fn spawn_all(core: &Arc<Core>) {
         jobs.spawn("idle sessions", idle_loop(core(), idle));
     }
     jobs.spawn("membership check", membership_check_loop(core()));
-    jobs.spawn("peer locator", locator_loop(core()));
     jobs.spawn("absent members", absence_loop(core()));
-    jobs.spawn("probes", probe_loop(core()));
-    jobs.spawn("succession", succession_loop(core()));
-    jobs.spawn("Raft ticks", tick_switch_loop(core()));
     jobs.spawn("promotion", promotion_loop(core()));
     jobs.spawn("joint consensus", finish_joint_consensus_loop(core()));
     jobs.spawn("state scrub", scrub_loop(core()));
@@ -80,7 +96,7 @@ pub(super) fn spawn_all(core: &Arc<Core>) {
 }
 
 /// Reports liveness to the leader. Registers again if the node is marked down, and fails if it was removed.
-async fn report_loop(core: Arc<Core>) {
+async fn report_loop(core: Arc<Core>, reported: Arc<Notify>) {
     register_incarnation(Arc::clone(&core)).await;
     let member = core.member.get().expect("the node is a member");
     let period = core.liveness.report_period(BEATS_PER_LEASE);
@@ -96,10 +112,7 @@ async fn report_loop(core: Arc<Core>) {
         }
         last_reported = core.load.borrow().task_slots;
         let status = report(&core, member).await;
-        save_watermarks(&core).await;
-        if let Err(error) = founding_level::release(&core).await {
-            tracing::warn!(%error, "cannot raise this node's feature level yet; will retry");
-        }
+        reported.notify_one();
         match status {
             Some(Standing::Down) => register_incarnation(Arc::clone(&core)).await,
             Some(Standing::Alive) if is_record_outdated(&core, member.node) => {
@@ -110,6 +123,17 @@ async fn report_loop(core: Arc<Core>) {
                 return core.stop_as_removed(Failure::Removed { name }).await;
             }
             Some(Standing::Alive | Standing::Unspecified) | None => {}
+        }
+    }
+}
+
+/// Updates the node's files after each report. The next report must not wait for a busy disk.
+async fn record_keeping_loop(core: Arc<Core>, reported: Arc<Notify>) {
+    loop {
+        reported.notified().await;
+        save_watermarks(&core).await;
+        if let Err(error) = founding_level::release(&core).await {
+            tracing::warn!(%error, "cannot raise this node's feature level yet; will retry");
         }
     }
 }
@@ -186,7 +210,7 @@ async fn report(core: &Core, member: &MemberParts) -> Option<Standing> {
         renew_lease(core, requested, member.reads.confirmed_ms_ago());
         return Some(Standing::Alive);
     }
-    let channel = core.peers.channel(leader, Purpose::Forward).ok()?;
+    let channel = core.peers.channel(leader, Purpose::Heartbeat).ok()?;
     let capacities = &core.liveness.capacities;
     let mut known = capacities.current(Instant::now()).into_iter();
     let request = ReportRequest {

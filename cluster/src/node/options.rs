@@ -8,6 +8,7 @@ use base::cluster_settings::Peer;
 use base::cluster_settings::RaftTimings;
 use base::credentials::Credentials;
 use base::ids::NodeName;
+use base::runtime_thread::RuntimeThread;
 
 use super::ArchiveWait;
 use crate::architecture::Architecture;
@@ -50,6 +51,9 @@ pub struct Options {
     pub log_segment_bytes: u64,
     /// Runs at the start of the log writer thread, which every write waits for.
     pub on_log_thread_start: fn(),
+    /// A thread that does no work for users. It keeps the node's lease, and runs Raft if the node has a cluster port.
+    /// With `None`, everything runs on the runtime that starts the node.
+    pub urgent_thread: Option<RuntimeThread>,
     /// How long an unreferenced heap is retained.
     pub heap_ttl: Duration,
     /// How long an unused session is retained. `None` retains sessions forever.
@@ -130,6 +134,7 @@ impl Options {
             snapshot_log_bytes: 256 << 20,
             log_segment_bytes: 64 << 20,
             on_log_thread_start: || {},
+            urgent_thread: None,
             heap_ttl: Duration::from_secs(7 * 24 * 3600),
             session_idle: None,
             disk_free_min: 256 << 20,

@@ -6,8 +6,10 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use base::clock::now_ms;
-use base::erased::spawn_blocking;
+use base::erased::{TrackerExt as _, spawn_blocking};
 use base::ids::NodeName;
+use base::runtime_thread::RuntimeThread;
+use base::stalls::StallMeter;
 use openraft::errors::{InitializeError, RaftError};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
@@ -22,6 +24,7 @@ use super::health::clocks::ClockMonitor;
 use super::health::connectivity::Connectivity;
 use super::health::locator::ProbeOrigins;
 use super::health::old_copy::{extent, old_copy_loop};
+use super::health::overload::spawn_stall_meters;
 use super::health::own_log::{require_log, require_log_files};
 use super::leadership::leader::LeaderWatch;
 use super::member_loops;
@@ -38,13 +41,14 @@ use crate::membership::{
     marker_failure,
 };
 use crate::peers::{
-    Identity, Listeners, LocalSocket, LogWatermarks, Peers, host_ip, listen, serve,
+    Identity, Listeners, LocalSocket, LogWatermarks, Peers, Services, host_ip, listen, serve,
 };
 use crate::proto::peer_server::PeerServer;
 use crate::raft::{
-    DivergenceDetector, FollowerReadSignal, Followers, LeaderContact, NetworkFactory, RaftService,
-    RaftSlot, Vacancy,
+    DivergenceDetector, FollowerReadSignal, Followers, LeaderContact, NetworkFactory, Patience,
+    RaftService, RaftSlot, Vacancy,
 };
+use crate::runtimes::Runtimes;
 use crate::state::{StateMachine, StateOptions};
 use crate::types::{Member, Raft};
 
@@ -105,8 +109,16 @@ impl Cluster {
             .await
             .expect("opening the data directory does not panic")?;
         let name = directory.marker().name.clone();
+        let urgent = options.urgent_thread.as_ref().map(RuntimeThread::runtime);
+        let runtimes = Runtimes::new(urgent, options.listen.is_some());
         let cluster = match options.listen {
-            Some(address) => Some(listen(address, &options.credentials).await?),
+            Some(address) => {
+                // A listener reports its connections to the runtime on which it was bound.
+                let credentials = options.credentials.clone();
+                let bound =
+                    (runtimes.raft).spawn(async move { listen(address, &credentials).await });
+                Some(bound.await.expect("binding a port does not panic")?)
+            }
             None => None,
         };
         let local_address = cluster
@@ -122,7 +134,12 @@ impl Cluster {
         let stop = CancellationToken::new();
         let seen = LogWatermarks::open(directory.path(), directory.marker().cluster_id());
         seen.compare_with(extent(log.clone(), state.clone()));
-        let peers = Peers::with_watermarks(options.credentials.clone(), Identity::new(name), seen);
+        let peers = Peers::with_watermarks(
+            options.credentials.clone(),
+            Identity::new(name),
+            seen,
+            runtimes.clone(),
+        );
         let snapshots = directory.path().join("snapshots");
         let disk = Disk::new(
             directory.path().to_owned(),
@@ -163,6 +180,8 @@ impl Cluster {
             adopted_engine: OnceLock::new(),
             sessions_in_use: OnceLock::new(),
             confirmed: watch::Sender::new(None),
+            runtimes,
+            user_stalls: StallMeter::default(),
             jobs: supervised_jobs(phase.clone()),
             phase,
             tasks,
@@ -171,6 +190,7 @@ impl Cluster {
         });
         core.jobs
             .spawn("old copy check", old_copy_loop(Arc::clone(&core)));
+        spawn_stall_meters(&core);
         spawn_bootstrap(&core, raft_config, machine);
         Ok(Self(Arc::new(ClusterInner {
             core,
@@ -210,21 +230,17 @@ impl Cluster {
         if let MembershipState::Member { .. } = core.home.marker().standing {
             raft = raft.votes_after(core.options.timings.read_lease());
         }
-        let routes = services
-            .add_service(raft.into_server())
-            .add_service(PeerServer::new(PeerService::new(Arc::clone(core))));
+        let raft = raft.into_server();
+        let peer = PeerServer::new(PeerService::new(Arc::clone(core)));
+        let services = Services {
+            urgent: Routes::new(raft.clone()).add_service(peer.clone()),
+            all: services.add_service(raft).add_service(peer),
+        };
+        let _entered = core.runtimes.raft.enter();
         let core = Arc::clone(core);
-        core.tasks.clone().spawn(async move {
-            let credentials = core.peers.credentials();
-            let gate = core.peers.gate();
-            let served = serve(
-                listeners,
-                routes,
-                gate,
-                credentials,
-                core.stop.clone(),
-                SHUTDOWN_GRACE,
-            );
+        core.tasks.clone().spawn_boxed(async move {
+            let stop = core.stop.clone();
+            let served = serve(listeners, services, &core.peers, stop, SHUTDOWN_GRACE);
             if let Err(error) = served.await {
                 core.fail(Failure::Serve {
                     reason: error.to_string(),
@@ -270,7 +286,9 @@ fn address(options: &Options, name: &NodeName, local: Option<SocketAddr>) -> Str
 /// Spawns `run_bootstrap`. This is separate from `start` because everything that an async function calls is compiled in the
 /// crate that awaits it, which here would include all of Raft.
 fn spawn_bootstrap(core: &Arc<Core>, config: Arc<openraft::Config>, machine: StateMachine) {
-    core.jobs.spawn(
+    // Raft spawns its tasks on the runtime that creates it.
+    core.jobs.spawn_on(
+        &core.runtimes.raft,
         "bootstrap",
         run_bootstrap(Arc::clone(core), config, machine),
     );
@@ -315,6 +333,7 @@ async fn start_member(
         readers.clone(),
         followers.clone(),
         core.connectivity.mute.clone(),
+        Patience::new(core.last_contact.clone(), core.connectivity.stalls.clone()),
         core.options.timings,
     );
     require_log(core).await?;

@@ -24,6 +24,7 @@ use super::limits::{
 };
 use super::refusal::Refusal;
 use super::route::Route;
+use super::urgency::URGENT_HEADER_BYTES_MAX;
 use super::watermarks::LogWatermarks;
 
 /// The kind of traffic on a connection. Each kind has its own connection, to avoid head-of-line blocking.
@@ -31,8 +32,10 @@ use super::watermarks::LogWatermarks;
 pub enum Purpose {
     /// Appends to the log.
     Replication,
-    /// Small and urgent: heartbeats, votes, leader transfer.
+    /// Small and urgent: heartbeats, votes, leader transfer, probes and liveness reports.
     Heartbeat,
+    /// Commands on their way to the leader.
+    Writes,
     /// State snapshots and blobs.
     Snapshot,
     /// Connections to the ports of sessions.
@@ -42,6 +45,11 @@ pub enum Purpose {
 }
 
 impl Purpose {
+    /// Whether Raft's thread serves the connection, on both nodes. It then carries only the Raft and peer services.
+    pub(super) fn is_urgent(self) -> bool {
+        matches!(self, Self::Replication | Self::Heartbeat | Self::Writes)
+    }
+
     /// The keep-alive ping interval and timeout.
     ///
     /// Pings quickly detect a connection that died silently (a partition, a frozen host), which takes TCP minutes. The
@@ -49,7 +57,7 @@ impl Purpose {
     fn ping(self) -> (Duration, Duration) {
         let (period_s, timeout_s) = match self {
             Self::Heartbeat => (1, 2),
-            Self::Replication | Self::Forward => (1, 5),
+            Self::Replication | Self::Writes | Self::Forward => (1, 5),
             Self::Ports => (5, 15),
             Self::Snapshot => (10, 30),
         };
@@ -170,7 +178,7 @@ pub(super) fn open(
         return Err(malformed());
     }
     let (ping_period, ping_timeout) = purpose.ping();
-    let endpoint = Endpoint::from_shared(format!("http://{route}"))
+    let mut endpoint = Endpoint::from_shared(format!("http://{route}"))
         .map_err(|_| malformed())?
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
@@ -180,6 +188,9 @@ pub(super) fn open(
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES_MAX);
+    if purpose.is_urgent() {
+        endpoint = endpoint.http2_max_header_list_size(URGENT_HEADER_BYTES_MAX);
+    }
     let Some(tls) = credentials.tls() else {
         return Ok(endpoint.connect_lazy());
     };

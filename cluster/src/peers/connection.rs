@@ -5,14 +5,18 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
-use tonic::transport::server::Connected;
+use tonic::transport::server::{Connected, TcpConnectInfo};
 
 /// An accepted connection. Releases its permit on drop.
 pub(super) struct Connection<Io> {
     io: Io,
+    /// What was read from `io` before the server got the connection.
+    unread: Bytes,
+    addresses: TcpConnectInfo,
     // tonic's per-connection tasks cannot be cancelled, so they are stopped by making their reads fail.
     cut: Pin<Box<WaitForCancellationFutureOwned>>,
     is_cut: bool,
@@ -23,9 +27,23 @@ impl<Io> Connection<Io> {
     pub(super) fn new(io: Io, cut: CancellationToken, permit: OwnedSemaphorePermit) -> Self {
         Self {
             io,
+            unread: Bytes::new(),
+            addresses: TcpConnectInfo {
+                local_addr: None,
+                remote_addr: None,
+            },
             cut: Box::pin(cut.cancelled_owned()),
             is_cut: false,
             _place: permit,
+        }
+    }
+
+    /// Adds the addresses of a TCP connection, and the bytes that were already read from it.
+    pub(super) fn over_tcp(self, addresses: TcpConnectInfo, unread: Bytes) -> Self {
+        Self {
+            unread,
+            addresses,
+            ..self
         }
     }
 }
@@ -41,6 +59,11 @@ impl<Io: AsyncRead + Unpin> AsyncRead for Connection<Io> {
         }
         if self.is_cut {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
+        if !self.unread.is_empty() {
+            let length = self.unread.len().min(buffer.remaining());
+            buffer.put_slice(&self.unread.split_to(length));
+            return Poll::Ready(Ok(()));
         }
         Pin::new(&mut self.io).poll_read(context, buffer)
     }
@@ -76,10 +99,10 @@ impl<Io: AsyncWrite + Unpin> AsyncWrite for Connection<Io> {
     }
 }
 
-impl<Io: Connected> Connected for Connection<Io> {
-    type ConnectInfo = Io::ConnectInfo;
+impl<Io> Connected for Connection<Io> {
+    type ConnectInfo = TcpConnectInfo;
 
-    fn connect_info(&self) -> Io::ConnectInfo {
-        self.io.connect_info()
+    fn connect_info(&self) -> TcpConnectInfo {
+        self.addresses.clone()
     }
 }

@@ -5,22 +5,17 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use base::tls::Tls;
-use futures::StreamExt as _;
-use futures::stream::{FuturesUnordered, Stream};
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio_rustls::server::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::limits::{CONNECT_TIMEOUT, TLS_HANDSHAKE_TIMEOUT};
 
 /// A client-side TLS connection.
 pub(super) type ClientIo = TokioIo<tokio_rustls::client::TlsStream<TcpStream>>;
-
-/// Maximum number of concurrent incoming handshakes. Further connections wait.
-const HANDSHAKES_MAX: usize = 128;
 
 /// Opens TLS connections to one node.
 #[derive(Clone)]
@@ -65,33 +60,8 @@ impl tower::Service<Uri> for Connector {
     }
 }
 
-/// Wraps incoming connections in TLS. Drops clients that do not speak TLS or have no certificate from our CA.
-pub(super) fn accept<Io>(
-    tls: Tls,
-    incoming: impl Stream<Item = io::Result<Io>> + Send + 'static,
-) -> impl Stream<Item = io::Result<tokio_rustls::server::TlsStream<Io>>> + Send
-where
-    Io: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    let started = (Box::pin(incoming), FuturesUnordered::new(), tls, true);
-    futures::stream::unfold(started, async |(mut incoming, mut open, tls, mut more)| {
-        loop {
-            tokio::select! {
-                Some(shaken) = open.next(), if !open.is_empty() => match shaken {
-                    Ok(Ok(stream)) => return Some((Ok(stream), (incoming, open, tls, more))),
-                    Ok(Err(error)) => tracing::debug!(%error, "incoming TLS handshake failed"),
-                    Err(_) => tracing::debug!("incoming TLS handshake timed out"),
-                },
-                accepted = incoming.next(), if more && open.len() < HANDSHAKES_MAX => match accepted {
-                    Some(Ok(io)) => {
-                        let acceptor = TlsAcceptor::from(tls.server());
-                        open.push(tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, acceptor.accept(io)));
-                    }
-                    Some(Err(error)) => return Some((Err(error), (incoming, open, tls, more))),
-                    None => more = false,
-                },
-                else => return None,
-            }
-        }
-    })
+/// Wraps an incoming connection in TLS. Fails if the client does not speak TLS or has no certificate from our CA.
+pub(super) async fn accept(tls: &Tls, tcp: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+    let shaken = TlsAcceptor::from(tls.server()).accept(tcp);
+    tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, shaken).await?
 }

@@ -9,6 +9,8 @@ pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for a TLS handshake.
 pub(super) const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time in which a client must send its HTTP/2 settings, or its connection does not count as urgent.
+pub(super) const SETTINGS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The HTTP/2 flow control window of one stream.
 pub(super) const STREAM_WINDOW_BYTES: u32 = 4 << 20;

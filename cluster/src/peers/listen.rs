@@ -9,11 +9,9 @@ use base::credentials::{Credentials, UnauthenticatedBind};
 use base::unix_socket;
 use futures::Stream;
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
-use tokio::sync::Semaphore;
-use tokio_util::sync::CancellationToken;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::connection::Connection;
-use super::limits::ACCEPT_RETRY_DELAY;
+use super::limits::{ACCEPT_RETRY_DELAY, CONNECTIONS_MAX};
 
 /// A listener cannot be bound.
 #[derive(Debug, thiserror::Error)]
@@ -110,28 +108,21 @@ impl Accept for LocalSocket {
     }
 }
 
-/// Accepts one connection per permit in `permits`. Further connections wait in the kernel's backlog.
+/// Accepts connections while fewer than [`CONNECTIONS_MAX`] permits exist. Further ones wait in the kernel's backlog.
 pub(super) fn connections<L: Accept>(
     listener: L,
-    permits: Arc<Semaphore>,
-    cut: CancellationToken,
-) -> impl Stream<Item = io::Result<Connection<L::Io>>> {
-    futures::stream::unfold(
-        (listener, permits, cut),
-        async |(listener, permits, cut)| {
-            loop {
-                let permit = permits.clone().acquire_owned().await.ok()?;
-                match listener.accept().await {
-                    Ok(io) => {
-                        let connection = Connection::new(io, cut.clone(), permit);
-                        return Some((Ok(connection), (listener, permits, cut)));
-                    }
-                    Err(error) => {
-                        tracing::warn!(%error, "can't accept a connection");
-                        tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
-                    }
+) -> impl Stream<Item = (L::Io, OwnedSemaphorePermit)> {
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    futures::stream::unfold((listener, permits), async |(listener, permits)| {
+        loop {
+            let permit = permits.clone().acquire_owned().await.ok()?;
+            match listener.accept().await {
+                Ok(io) => return Some(((io, permit), (listener, permits))),
+                Err(error) => {
+                    tracing::warn!(%error, "can't accept a connection");
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 }
             }
-        },
-    )
+        }
+    })
 }

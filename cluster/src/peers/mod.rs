@@ -15,6 +15,7 @@ mod port;
 mod refusal;
 mod route;
 mod serve;
+mod urgency;
 mod watermarks;
 
 use std::collections::{BTreeMap, HashMap};
@@ -32,8 +33,9 @@ pub use self::limits::MESSAGE_BYTES_MAX;
 pub use self::listen::{ListenError, LocalSocket, listen};
 pub use self::refusal::{Refusal, RefusalKind};
 pub(crate) use self::route::{Route, host_ip};
-pub use self::serve::{Listeners, ServeError, serve};
+pub(crate) use self::serve::{Listeners, Services, serve};
 pub(crate) use self::watermarks::{LogExtent, LogWatermarks, OldCopyProof};
+use crate::runtimes::Runtimes;
 use crate::types::Member;
 
 /// The addresses of the other nodes and the connections to them. Cheap to clone; all clones share their state.
@@ -44,6 +46,7 @@ struct Inner {
     credentials: Credentials,
     identity: Identity,
     seen: LogWatermarks,
+    runtimes: Runtimes,
     book: RwLock<AddressBook>,
 }
 
@@ -100,9 +103,10 @@ pub enum PeerError {
 }
 
 impl Peers {
-    /// Starts without any known peers.
+    /// Starts without any known peers. The connections run on the current runtime.
     pub fn new(credentials: Credentials, identity: Identity) -> Self {
-        Self::with_watermarks(credentials, identity, LogWatermarks::empty())
+        let runtimes = Runtimes::new(None, false);
+        Self::with_watermarks(credentials, identity, LogWatermarks::empty(), runtimes)
     }
 
     /// Starts without any known peers, but with stored log watermarks.
@@ -110,11 +114,13 @@ impl Peers {
         credentials: Credentials,
         identity: Identity,
         seen: LogWatermarks,
+        runtimes: Runtimes,
     ) -> Self {
         Self(Arc::new(Inner {
             credentials,
             identity,
             seen,
+            runtimes,
             book: RwLock::default(),
         }))
     }
@@ -314,6 +320,11 @@ impl Peers {
             return Ok(open.channel.clone());
         }
         let route = book.route(node).ok_or(PeerError::Unknown { node })?;
+        // A channel's tasks and sockets belong to the runtime that is current when it is created.
+        let _entered = match purpose.is_urgent() {
+            true => self.0.runtimes.raft.enter(),
+            false => self.0.runtimes.users.enter(),
+        };
         let channel = channel::open(&route, &self.0.credentials, purpose)
             .map_err(|source| PeerError::Address { node, source })?;
         let open = CachedChannel {

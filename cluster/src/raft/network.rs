@@ -25,7 +25,7 @@ use super::append_stream::{InFlightAppends, Replies, Requests};
 use super::commit_notice::FollowerReadSignal;
 use super::followers::Followers;
 use super::messages::transfer_response;
-use super::{ConvertError, LeaderMute, snapshot_send};
+use super::{ConvertError, LeaderMute, Patience, snapshot_send};
 use crate::peers::{MESSAGE_BYTES_MAX, PeerChannel, Peers, Purpose};
 use crate::proto::raft_client::RaftClient;
 use crate::state::SnapshotFile;
@@ -42,6 +42,7 @@ pub struct NetworkFactory {
     readers: FollowerReadSignal,
     followers: Followers,
     mute: LeaderMute,
+    patience: Patience,
     timings: RaftTimings,
 }
 
@@ -53,6 +54,7 @@ impl NetworkFactory {
         readers: FollowerReadSignal,
         followers: Followers,
         mute: LeaderMute,
+        patience: Patience,
         timings: RaftTimings,
     ) -> Self {
         Self {
@@ -60,6 +62,7 @@ impl NetworkFactory {
             readers,
             followers,
             mute,
+            patience,
             timings,
         }
     }
@@ -71,6 +74,7 @@ impl NetworkFactory {
             readers: self.readers.clone(),
             followers: self.followers.clone(),
             mute: self.mute.clone(),
+            patience: self.patience.clone(),
             timings: self.timings,
             target,
             purpose,
@@ -101,6 +105,7 @@ pub struct Network {
     readers: FollowerReadSignal,
     followers: Followers,
     mute: LeaderMute,
+    patience: Patience,
     timings: RaftTimings,
     target: u64,
     /// Whether this client is used for log replication, heartbeats or snapshots.
@@ -178,9 +183,11 @@ impl Network {
             // openraft accepts a reply after the heartbeat interval, and it renews the lease until it is a lease old. A
             // longer wait would hold back the next heartbeat until a follower with a stalled disk starts an election.
             Purpose::Heartbeat => self.timings.leader_lease(),
-            Purpose::Replication | Purpose::Snapshot | Purpose::Ports | Purpose::Forward => {
-                option.soft_ttl().max(APPEND_TIMEOUT_MIN)
-            }
+            Purpose::Replication
+            | Purpose::Writes
+            | Purpose::Snapshot
+            | Purpose::Ports
+            | Purpose::Forward => option.soft_ttl().max(APPEND_TIMEOUT_MIN),
         }
     }
 
@@ -258,6 +265,8 @@ impl NetVote<TypeConfig> for Network {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let waited = self.patience.wait(self.timings.leader_lease()).await;
+        waited.map_err(|error| Unreachable::new(&error))?;
         let mut client = self.client(Purpose::Heartbeat)?;
         let request = crate::proto::VoteRequest::from(request);
         let reply = self

@@ -24,10 +24,12 @@ use super::table::Table;
 use super::task_queue::TaskQueue;
 use super::templates::TemplateIndex;
 use crate::proto::{NodeRecord, Reply};
-use crate::types::{Entry, LogId, SnapshotMeta};
+use crate::types::{Entry, EntryPayload, LogId, SnapshotMeta};
 
 /// Maximum batch size applied directly on the async thread. This many entries take less than a millisecond.
 const INLINE_ENTRIES_MAX: usize = 32;
+/// Maximum size of such a batch's commands. Heartbeats wait while it is applied.
+const INLINE_BYTES_MAX: usize = 256 << 10;
 /// How often a pending snapshot rechecks the free disk space.
 const DISK_SPACE_POLL_PERIOD: Duration = Duration::from_secs(1);
 
@@ -93,7 +95,7 @@ impl StateMachine {
 
     pub(crate) async fn apply_batch(&self, entries: Vec<Entry>) -> Result<Vec<Reply>, StoreError> {
         // A round trip to another thread would add 10% to the latency of a single write.
-        if entries.len() <= INLINE_ENTRIES_MAX && self.shared.store.is_in_memory() {
+        if is_small(&entries) && self.shared.store.is_in_memory() {
             return self.shared.apply(entries);
         }
         let shared = Arc::clone(&self.shared);
@@ -236,6 +238,14 @@ impl SnapshotBuilder {
             tokio::time::sleep(DISK_SPACE_POLL_PERIOD).await;
         }
     }
+}
+
+fn is_small(entries: &[Entry]) -> bool {
+    let sizes = entries.iter().map(|entry| match &entry.payload {
+        EntryPayload::Normal(command) => command.bytes().len(),
+        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+    });
+    entries.len() <= INLINE_ENTRIES_MAX && sizes.sum::<usize>() <= INLINE_BYTES_MAX
 }
 
 /// Runs disk I/O on the blocking thread pool.

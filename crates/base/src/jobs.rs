@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use tokio::runtime::Handle;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::erased;
@@ -92,6 +93,17 @@ impl Jobs {
     /// Runs `job` until it returns or the group stops. A group that has stopped starts nothing.
     pub fn spawn(&self, name: &'static str, job: impl Future<Output = ()> + Send + 'static) {
         self.spawn_boxed(name, Box::pin(job));
+    }
+
+    /// Like [`Self::spawn`], on another runtime than the current one.
+    pub fn spawn_on(
+        &self,
+        runtime: &Handle,
+        name: &'static str,
+        job: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let _entered = runtime.enter();
+        self.spawn(name, job);
     }
 
     fn spawn_boxed(&self, name: &'static str, job: BoxFuture<'static, ()>) {

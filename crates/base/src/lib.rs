@@ -11,6 +11,7 @@
 //! * `erased`: spawning and boxing futures so that they are compiled once; `jobs`: the loops that live as long as
 //!   the node.
 //! * `overload`: refusing requests that would wait too long.
+//! * `runtime_thread`: a thread for urgent work; `stalls`: how long a runtime keeps its tasks waiting.
 
 pub mod chat_names;
 pub mod clock;
@@ -22,5 +23,7 @@ pub mod ids;
 pub mod jobs;
 pub mod names;
 pub mod overload;
+pub mod runtime_thread;
+pub mod stalls;
 pub mod tls;
 pub mod unix_socket;

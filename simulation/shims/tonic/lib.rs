@@ -27,6 +27,7 @@ pub mod transport {
         forward_options!(
             connect_timeout: Duration,
             http2_keep_alive_interval: Duration,
+            http2_max_header_list_size: u32,
             initial_connection_window_size: u32,
             initial_stream_window_size: u32,
             keep_alive_timeout: Duration,

@@ -51,6 +51,7 @@ pub(super) async fn node_status(services: &Services) -> Reply<NodeStatusReply> {
     add_certificate_health(services, &mut reply);
     reply.connection_errors = cluster.connection_errors();
     add_latencies(cluster, &mut reply);
+    add_overload(cluster, &mut reply);
     reply.disk_forecast = cluster.disk_forecast();
     if services.config.cluster.is_single_node() && reply.members.len() <= 1 {
         reply.ignored_store_variables = common::config::ignored_store_variables();
@@ -75,13 +76,22 @@ pub(super) async fn node_status(services: &Services) -> Reply<NodeStatusReply> {
     Ok(Response::new(reply))
 }
 
+fn add_overload(cluster: &Cluster, reply: &mut NodeStatusReply) {
+    const RECENT: std::time::Duration = std::time::Duration::from_secs(5);
+    reply.is_starved = cluster.is_starved();
+    reply.refuses_requests = base::overload::since_last_refusal().is_some_and(|age| age < RECENT);
+    reply.busy_peers = cluster.busy_peers().into_iter().collect();
+}
+
 fn add_latencies(cluster: &Cluster, reply: &mut NodeStatusReply) {
     let timings = cluster.timings();
-    reply.round_trips_ms = cluster.round_trips_ms();
+    reply.round_trips_ms = cluster.network_round_trips_ms();
     reply.round_trip_ms_max = timings.round_trip_max().as_millis() as u64;
     // A round trip above the limit is a problem, which `wire::diagnosis` reports.
     let near_limit = timings.heartbeat_ms..reply.round_trip_ms_max;
-    let round_trip = cluster.majority_round_trip().filter(|_| cluster.leads());
+    let round_trip = cluster
+        .majority_network_round_trip()
+        .filter(|_| cluster.leads());
     let round_trip_ms = round_trip.map(|time| time.as_millis() as u64);
     if let Some(ms) = round_trip_ms.filter(|ms| near_limit.contains(ms)) {
         reply.warnings.push(format!(

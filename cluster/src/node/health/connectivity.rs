@@ -3,6 +3,9 @@
 //! Raft only notices whether the leader can connect to its followers. Writes, reads and blobs also need connections in
 //! the other direction and between followers, and a firewall can block one direction alone.
 //!
+//! A probe also waits while either node gets no CPU. Each node therefore reports its own stalls, and what they can
+//! explain is not blamed on the link.
+//!
 //! `verdicts.rs` acts on these measurements.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -10,6 +13,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use base::cluster_settings::RaftTimings;
+use base::stalls::StallMeter;
 use tokio::sync::watch;
 
 use super::bucket_access::BucketAccess;
@@ -39,6 +43,8 @@ pub(crate) struct Connectivity {
     unusable_latency: Duration,
     /// Set while this node leads without a majority.
     pub mute: LeaderMute,
+    /// The stalls of the thread that sends and answers probes.
+    pub stalls: StallMeter,
     /// Whether this node is isolated; see [`crate::node::Cluster::is_isolated`].
     pub isolated: watch::Sender<bool>,
     pub(super) bucket: watch::Sender<BucketAccess>,
@@ -73,6 +79,7 @@ impl Connectivity {
             threshold: Duration::from_millis(election_ms).max(THRESHOLD_MIN),
             unusable_latency: timings.leader_lease(),
             mute: LeaderMute::default(),
+            stalls: StallMeter::default(),
             isolated: watch::Sender::new(false),
             bucket: watch::Sender::default(),
             links: Mutex::default(),
@@ -116,14 +123,16 @@ impl Connectivity {
         let link = links.entry(peer).or_default();
         link.round_trips.record(elapsed, now);
         let latency = link.round_trips.latency().unwrap_or(elapsed);
-        link.delayed_probes.record(elapsed, latency, now);
+        let expected = latency + self.stall_allowance(link, now);
+        link.delayed_probes.record(elapsed, expected, now);
     }
 
     /// Records that a probe was given up after `elapsed`.
     pub fn probe_timed_out(&self, peer: u64, elapsed: Duration, now: Instant) {
         let mut links = self.links();
         let link = links.entry(peer).or_default();
-        link.delayed_probes.record(elapsed, Duration::ZERO, now);
+        let expected = self.stall_allowance(link, now);
+        link.delayed_probes.record(elapsed, expected, now);
     }
 
     /// How long the signs of packet loss count.
@@ -198,7 +207,8 @@ impl Connectivity {
     pub fn unusable(&self, here: u64, now: Instant) -> BTreeSet<u64> {
         let links = self.links();
         let unusable = links.iter().filter(|(_, link)| {
-            self.fails(link, now) || self.latency(here, link, now) >= Some(self.unusable_latency)
+            let limit = self.unusable_latency + self.shared_stall_allowance(link, now);
+            self.fails(link, now) || self.latency(here, link, now) >= Some(limit)
         });
         unusable.map(|(peer, _)| *peer).collect()
     }
@@ -213,6 +223,17 @@ impl Connectivity {
             .collect()
     }
 
+    /// Like [`Self::round_trips_ms`], without the time that stalls can explain.
+    pub fn network_round_trips_ms(&self, now: Instant) -> BTreeMap<u64, u64> {
+        let links = self.links();
+        let round_trips = links.iter().filter_map(|(peer, link)| {
+            let latency = link.round_trips.latency()?;
+            let in_network = latency.saturating_sub(self.stall_allowance(link, now));
+            Some((*peer, in_network.as_millis() as u64))
+        });
+        round_trips.collect()
+    }
+
     /// The time in which the node `here` hears from a majority. A link that fails in either direction counts as slow.
     pub fn majority_round_trip(
         &self,
@@ -220,13 +241,34 @@ impl Connectivity {
         voters: &[BTreeSet<u64>],
         now: Instant,
     ) -> Option<Duration> {
+        self.majority_time(here, voters, now, |_| Duration::ZERO)
+    }
+
+    /// Like [`Self::majority_round_trip`], without the time that stalls can explain.
+    pub fn majority_network_round_trip(
+        &self,
+        here: u64,
+        voters: &[BTreeSet<u64>],
+        now: Instant,
+    ) -> Option<Duration> {
+        self.majority_time(here, voters, now, |link| self.stall_allowance(link, now))
+    }
+
+    fn majority_time(
+        &self,
+        here: u64,
+        voters: &[BTreeSet<u64>],
+        now: Instant,
+        allowance: impl Fn(&Link) -> Duration,
+    ) -> Option<Duration> {
         let links = self.links();
         let latencies = links.iter().filter_map(|(peer, link)| {
             let report = self.fresh(link, now);
             let is_broken = self.fails(link, now)
                 || report.is_some_and(|report| report.unreachable.contains(&here));
             let latency = self.latency(here, link, now);
-            Some((*peer, latency.max(is_broken.then_some(self.threshold))?))
+            let time = latency.max(is_broken.then_some(self.threshold))?;
+            Some((*peer, time.saturating_sub(allowance(link))))
         });
         majority_latency(here, voters, &latencies.collect())
     }
@@ -287,7 +329,30 @@ impl Connectivity {
     }
 
     fn fails(&self, link: &Link, now: Instant) -> bool {
-        (link.unanswered_since).is_some_and(|since| self.has_lasted(since, now))
+        let allowance = self.shared_stall_allowance(link, now);
+        (link.unanswered_since).is_some_and(|since| self.has_lasted(since + allowance, now))
+    }
+
+    /// The longest recent stalls of this node and of the peer.
+    fn stalls_of(&self, link: &Link, now: Instant) -> (Duration, Duration) {
+        let is_recent = |at| now.saturating_duration_since(at) < self.threshold * 3;
+        let report = link.report.as_ref().filter(|(at, _)| is_recent(*at));
+        let peer_ms = report.map_or(0, |(_, report)| report.stall_ms);
+        let peer = Duration::from_millis(peer_ms.into());
+        (self.stalls.longest(now), peer)
+    }
+
+    /// The part of a round trip that stalls can explain. Each node may stall once as it sends, and once as it receives.
+    fn stall_allowance(&self, link: &Link, now: Instant) -> Duration {
+        let (own, peer) = self.stalls_of(link, now);
+        2 * (own + peer)
+    }
+
+    /// The same, as far as both nodes stall alike. A node that alone cannot keep its time is of no use to its peers,
+    /// whatever the cause. If all are as slow, giving up on one of them would only add to the load.
+    fn shared_stall_allowance(&self, link: &Link, now: Instant) -> Duration {
+        let (own, peer) = self.stalls_of(link, now);
+        4 * own.min(peer)
     }
 
     /// The round trip of the slower direction. A proxy or a firewall can delay the connections that one side opens.
@@ -396,6 +461,35 @@ mod tests {
 
         connectivity.probe_received(report(2, &[1]), now);
         assert_eq!(majority_ms(), Some(900), "failed probes count as slow");
+    }
+
+    #[test]
+    fn stalls_are_not_blamed_on_the_network() {
+        let connectivity = Connectivity::new(RaftTimings::default());
+        let (now, voters) = (Instant::now(), [BTreeSet::from([1, 2, 3])]);
+        let answer = |peer, stall_ms, round_trip_ms| {
+            let report = ConnectivityReport {
+                stall_ms,
+                ..report(peer, &[])
+            };
+            connectivity.probe_answered(peer, report, now);
+            connectivity.record_round_trip(peer, Duration::from_millis(round_trip_ms), now);
+        };
+        for round_trip_ms in [350, 350, 350, 700, 700, 700] {
+            answer(2, 250, round_trip_ms);
+            answer(3, 0, round_trip_ms);
+        }
+        let in_network = BTreeMap::from([(2, 0), (3, 350)]);
+        assert_eq!(connectivity.network_round_trips_ms(now), in_network);
+        assert_eq!(connectivity.lossy(now), BTreeSet::from([3]));
+        assert_eq!(
+            connectivity.majority_round_trip(1, &voters, now),
+            Some(Duration::from_millis(350))
+        );
+        assert_eq!(
+            connectivity.majority_network_round_trip(1, &voters, now),
+            Some(Duration::ZERO)
+        );
     }
 
     #[test]

@@ -7,6 +7,7 @@ pub(super) mod load;
 pub(super) mod locator;
 pub(super) mod membership_check;
 pub(super) mod old_copy;
+pub(super) mod overload;
 pub(super) mod own_log;
 mod packet_loss;
 pub(super) mod probe;

@@ -22,9 +22,9 @@ pub(super) struct DelayedProbes {
 }
 
 impl DelayedProbes {
-    /// Records a probe that was answered or given up after `elapsed`.
-    pub fn record(&mut self, elapsed: Duration, latency: Duration, now: Instant) {
-        if elapsed >= latency + RETRANSMISSION_DELAY {
+    /// Records a probe that was answered or given up after `elapsed`, of which `expected` needs no lost packet.
+    pub fn record(&mut self, elapsed: Duration, expected: Duration, now: Instant) {
+        if elapsed >= expected + RETRANSMISSION_DELAY {
             if self.ends.len() == DELAYS_MIN {
                 self.ends.pop_front();
             }

@@ -49,15 +49,16 @@ impl Cluster {
         self.0.core.connectivity.errors()
     }
 
-    /// The shortest recent round trip to each other voter, in milliseconds.
-    pub fn round_trips_ms(&self) -> BTreeMap<u64, u64> {
-        self.0.core.connectivity.round_trips_ms()
+    /// The shortest recent round trip to each other voter, in milliseconds, without the time that either node may have
+    /// waited for a CPU.
+    pub fn network_round_trips_ms(&self) -> BTreeMap<u64, u64> {
+        (self.0.core.connectivity).network_round_trips_ms(Instant::now())
     }
 
-    /// The time in which this node hears from a majority of the voters, if that is known.
-    pub fn majority_round_trip(&self) -> Option<Duration> {
+    /// The same for the nearest majority of the voters, if that is known.
+    pub fn majority_network_round_trip(&self) -> Option<Duration> {
         let core = &self.0.core;
-        core.majority_round_trip(core.member.get()?)
+        core.majority_network_round_trip(core.member.get()?)
     }
 
     /// This node's Raft timeouts.
@@ -109,6 +110,7 @@ impl Core {
         let unusable = self.connectivity.unusable(member.node, Instant::now());
         let reaches = |node| !unusable.contains(&node);
         let majority_round_trip = self.majority_round_trip(member);
+        let stall = self.connectivity.stalls.longest(Instant::now());
         let bucket = *self.connectivity.bucket.borrow();
         ConnectivityReport {
             node: member.node,
@@ -128,6 +130,8 @@ impl Core {
             has_steady_majority: is_majority(&voter_sets(member), |voter| {
                 reaches(voter) && self.connectivity.is_steady(voter, Instant::now())
             }),
+            stall_ms: u32::try_from(stall.as_millis()).unwrap_or(u32::MAX),
+            is_busy: self.is_busy(),
             padding: Vec::new(),
         }
     }
@@ -135,6 +139,12 @@ impl Core {
     /// The time in which this node hears from a majority of the voters, if that is known.
     pub fn majority_round_trip(&self, member: &MemberParts) -> Option<Duration> {
         (self.connectivity).majority_round_trip(member.node, &voter_sets(member), Instant::now())
+    }
+
+    /// The same, without the time that stalls of the nodes can explain.
+    pub fn majority_network_round_trip(&self, member: &MemberParts) -> Option<Duration> {
+        let voters = voter_sets(member);
+        (self.connectivity).majority_network_round_trip(member.node, &voters, Instant::now())
     }
 
     /// The voters that would make poor leaders, because their link to this node is too slow or fails.
@@ -223,7 +233,8 @@ async fn probe(core: &Core, peer: u64, is_voter: bool) -> u64 {
     if let Some(reading) = report.clock {
         core.clocks.record(peer, reading, sent_ms);
     }
-    connectivity.record_round_trip(peer, sent_at.elapsed(), Instant::now());
+    // The report comes first, because it has the stalls that may explain the round trip.
     connectivity.probe_answered(peer, report, Instant::now());
+    connectivity.record_round_trip(peer, sent_at.elapsed(), Instant::now());
     peer
 }

@@ -1,7 +1,7 @@
 //! Acts when this node is worse connected than its peers.
 //!
-//! A node is blocked, distant, lossy or isolated only if a better-connected peer reports so. A dead peer therefore
-//! causes none of these. Verdicts affect only availability: safety rests on Raft and on fences.
+//! A node is blocked, distant, lossy, starved or isolated only if a peer reports that it does better. A dead peer
+//! therefore causes none of these. Verdicts affect only availability: safety rests on Raft and on fences.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -30,6 +30,8 @@ pub(super) struct Monitor {
     cut_off_rounds: u32,
     /// Consecutive rounds in which another voter was much closer to a majority.
     distant_rounds: u32,
+    /// Consecutive rounds in which this node alone had too little CPU to lead.
+    starved_rounds: u32,
     /// Consecutive rounds in which this node led without a usable link to a majority.
     minority_rounds: u32,
     leaderless_since: Option<Instant>,
@@ -44,6 +46,24 @@ fn count(rounds: u32, holds: bool) -> u32 {
     if holds { rounds.saturating_add(1) } else { 0 }
 }
 
+/// If this node's stalls keep it from serving as the leader, returns the voters that stall much less and are much
+/// closer to a majority. When all are busy, a new leader would do no better.
+fn idler_voters(core: &Core, member: &MemberParts) -> BTreeSet<u64> {
+    let now = Instant::now();
+    let stall = core.connectivity.stalls.longest(now);
+    let round_trip = core.majority_round_trip(member).unwrap_or_default();
+    if round_trip < core.options.timings.round_trip_max() || stall < round_trip / 4 {
+        return BTreeSet::new();
+    }
+    let voters = core.voters();
+    core.connectivity.peers_reporting(now, |report| {
+        let peer_round_trip = report.majority_round_trip_ms.map(Duration::from_millis);
+        Duration::from_millis(report.stall_ms.into()) <= stall / 4
+            && peer_round_trip.is_some_and(|time| time <= round_trip / 2)
+            && voters.contains(&report.node)
+    })
+}
+
 impl Monitor {
     /// Evaluates the current measurements, and acts on the verdicts that have held long enough.
     pub async fn round(&mut self, core: &Core, member: &MemberParts) {
@@ -54,6 +74,8 @@ impl Monitor {
         self.cut_off_rounds = count(self.cut_off_rounds, is_cut_off);
         let closer = self.closer_voters(core, member);
         self.distant_rounds = count(self.distant_rounds, !closer.is_empty());
+        let idler = idler_voters(core, member);
+        self.starved_rounds = count(self.starved_rounds, !idler.is_empty());
         let steadier = self.steadier_voters(core, member, &unusable);
 
         // A blocked node can still request votes, and would become a leader that no follower can use.
@@ -73,6 +95,9 @@ impl Monitor {
         } else if self.distant_rounds >= ROUNDS_MIN {
             let reason = "the links of this node are much slower than those of another voter";
             self.resign(core, member, closer, reason).await;
+        } else if self.starved_rounds >= ROUNDS_MIN {
+            let reason = "this node is overloaded, and gets much less CPU time than another voter";
+            self.resign(core, member, idler, reason).await;
         } else if !steadier.is_empty() {
             let reason = "the links of this node lose packets, which delays its commits";
             self.resign(core, member, steadier, reason).await;
@@ -85,7 +110,13 @@ impl Monitor {
         if !core.connectivity.isolated.send_if_modified(update) {
             return;
         }
-        if is_isolated {
+        let stall = core.connectivity.stalls.longest(Instant::now());
+        if is_isolated && core.is_starved() {
+            tracing::warn!(
+                stall_ms = stall.as_millis() as u64,
+                "this node is too overloaded to stay in contact with the cluster, and releases its sessions"
+            );
+        } else if is_isolated {
             tracing::warn!(
                 "this node is isolated from the cluster or its bucket and releases its sessions; `mcp-v8 admin status` lists \
                  the connections that fail or are slow"
@@ -136,12 +167,13 @@ impl Monitor {
             && !connectivity.connected_peers(now).is_empty()
     }
 
-    /// If this node needs at least a heartbeat interval to reach a majority, returns the voters that need at most half
-    /// as long. The margin keeps the leadership from moving between equally distant nodes.
+    /// If the network needs at least a heartbeat interval for a round trip to a majority, returns the voters that need
+    /// at most half as long. The margin keeps the leadership from moving between equally distant nodes.
     fn closer_voters(&self, core: &Core, member: &MemberParts) -> BTreeSet<u64> {
         let timings = core.options.timings;
         let own = core.majority_round_trip(member).unwrap_or_default();
-        let own_ms = own.as_millis() as u64;
+        let in_network = core.majority_network_round_trip(member);
+        let own_ms = in_network.unwrap_or_default().as_millis() as u64;
         let still_works = own < timings.round_trip_max();
         let is_recent = |(_, at): (u64, Instant)| at.elapsed() < OPTIONAL_RESIGNATION_INTERVAL;
         if own_ms < timings.heartbeat_ms || (still_works && self.resigned.is_some_and(is_recent)) {

@@ -77,7 +77,7 @@ impl WriteStream {
 }
 
 async fn run(peers: Peers, node: u64, mut items: mpsc::Receiver<QueuedWrite>) {
-    let Ok(channel) = peers.channel(node, Purpose::Forward) else {
+    let Ok(channel) = peers.channel(node, Purpose::Writes) else {
         return refuse(items);
     };
     let (requests, outbound) = mpsc::channel(QUEUE);

@@ -113,7 +113,7 @@ impl HeapCache {
         session: &Session,
         chain: Chain,
         owner: Owner,
-        is_wanted: impl Fn() -> bool + Clone + Send + 'static,
+        is_wanted: impl Fn() -> bool + Send + 'static,
     ) {
         let (heap, engine) = (HeapId(session.state().0), session.engine());
         let bytes = session.changed_pages() * PAGE as u64;
@@ -124,9 +124,18 @@ impl HeapCache {
             return;
         }
         let started = Instant::now();
-        let written = self
-            .write(session, chain, owner, bytes, is_wanted.clone())
-            .await;
+        // The reason to abandon the write may have passed by the time that the write reports it.
+        let abandoned = self.stop.child_token();
+        let continues = {
+            let abandoned = abandoned.clone();
+            move || {
+                if !is_wanted() {
+                    abandoned.cancel();
+                }
+                !abandoned.is_cancelled()
+            }
+        };
+        let written = self.write(session, chain, owner, bytes, continues).await;
         let mut state = self.state();
         state.writing = None;
         state.next = Some(started + Duration::from_millis(bytes * 1000 / BYTES_PER_SECOND));
@@ -139,7 +148,7 @@ impl HeapCache {
                     state.files.pop(&victim);
                 }
             }
-            Err(_) if self.stop.is_cancelled() || !is_wanted() => {}
+            Err(_) if abandoned.is_cancelled() => {}
             Err(error) => tracing::warn!(error = error_chain(&error), "failed to cache a heap"),
         }
     }
@@ -202,10 +211,7 @@ impl HeapCache {
         let Some(file) = file.await? else {
             return Ok(None);
         };
-        let stop = self.stop.clone();
-        let file = session
-            .copy_to(file, move || !stop.is_cancelled() && is_wanted())
-            .await?;
+        let file = session.copy_to(file, is_wanted).await?;
         let engine = session.engine().id();
         blocking(move || {
             Ok(Some(CachedHeap {

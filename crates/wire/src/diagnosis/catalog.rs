@@ -50,6 +50,8 @@ catalog! {
     SLOW_LINKS: "slow_links", "a round trip between voters takes longer than the Raft timings allow",
         "repair the network, or restart all nodes with a higher --heartbeat-ms, --election-ms-min and --election-ms-max; see \
          \"Slow links\" in `mcp-v8 docs cluster`";
+    OVERLOADED: "overloaded", "a node is overloaded",
+        "send fewer requests, add nodes, or give NODE more CPU; if it shares its cores or has a CPU quota, lower --runs-max";
     DRAINED: "drained", "a node is drained",
         "run `mcp-v8 admin undrain NODE` after the maintenance";
     DISK_LOW: "disk_low", "a disk is low or full",

@@ -17,6 +17,7 @@ pub(super) fn problems(report: &ClusterReport<'_>) -> Vec<ClusterProblem> {
     for status in &report.statuses {
         let found = [
             phase_problem(report, status),
+            overload(status),
             isolation(status),
             failing_connections(report, status),
             low_disk(status),
@@ -40,6 +41,12 @@ pub(super) fn problems(report: &ClusterReport<'_>) -> Vec<ClusterProblem> {
             ),
         ];
         problems.extend(found.into_iter().flatten());
+    }
+    let members = report.overview.members.iter();
+    for AdminMember { name, .. } in members.filter(|member| report.is_too_busy(member)) {
+        let message =
+            format!("{name} is overloaded: it runs, but did not report its status in time");
+        problems.push(OVERLOADED.on_node(name, message));
     }
     for member in report
         .overview
@@ -65,7 +72,8 @@ fn list<'a>(members: impl Iterator<Item = &'a AdminMember>) -> String {
 
 fn quorum_problems(report: &ClusterReport<'_>) -> Vec<ClusterProblem> {
     let all = || voters(report.overview);
-    let missing = || all().filter(|voter| report.member_status(voter).is_none());
+    let not_busy = || all().filter(|voter| !report.is_too_busy(voter));
+    let missing = || not_busy().filter(|voter| report.member_status(voter).is_none());
     let count = all().count();
     if count == 0 {
         // A new member knows no voters until a leader has sent it the log. Other phases have their own problem.
@@ -83,11 +91,13 @@ fn quorum_problems(report: &ClusterReport<'_>) -> Vec<ClusterProblem> {
             list(missing())
         )));
     } else {
-        let silent = list(all().filter(|voter| report.status(&voter.name).is_none()));
+        let silent = list(not_busy().filter(|voter| report.status(&voter.name).is_none()));
         if !silent.is_empty() {
             problems.push(VOTER_DOWN.in_cluster(format!("no answer from {silent}")));
         }
-        if report.leader().is_none() {
+        let is_leader_busy =
+            all().any(|voter| voter.node == report.overview.leader && report.is_too_busy(voter));
+        if report.leader().is_none() && !is_leader_busy {
             problems.push(NO_LEADER.in_general());
         }
     }
@@ -124,10 +134,28 @@ fn phase_problem(report: &ClusterReport<'_>, status: &NodeStatusReply) -> Option
         .then(|| NOT_MEMBER.on_node(name, format!("{name} is {phase}{separator}{reason}")))
 }
 
+fn overload(status: &NodeStatusReply) -> Option<ClusterProblem> {
+    let signs = [
+        (status.refuses_requests, "refuses some requests"),
+        (status.is_starved, "is short of CPU time"),
+        (status.is_starved && status.isolated, "runs no sessions"),
+    ];
+    let signs: Vec<_> = (signs.into_iter())
+        .filter_map(|(holds, sign)| holds.then_some(sign))
+        .collect();
+    let name = &status.name;
+    (!signs.is_empty()).then(|| {
+        let signs = signs.join(" and ");
+        OVERLOADED.on_node(name, format!("{name} is overloaded: it {signs}"))
+    })
+}
+
 fn isolation(status: &NodeStatusReply) -> Option<ClusterProblem> {
     let name = &status.name;
-    // The loss of the bucket has its own problem.
-    (status.isolated && !(status.bucket_fails && status.unreachable.is_empty())).then(|| {
+    // The loss of the bucket and overload have their own problems.
+    let has_other_cause =
+        status.is_starved || (status.bucket_fails && status.unreachable.is_empty());
+    (status.isolated && !has_other_cause).then(|| {
         ISOLATED.on_node(
             name,
             format!("{name} is isolated from the leader or from a majority, and runs no sessions"),
@@ -140,10 +168,15 @@ fn failing_connections(
     report: &ClusterReport<'_>,
     from: &NodeStatusReply,
 ) -> Option<ClusterProblem> {
+    // A probe also goes unanswered if either node gets no CPU.
+    let is_network_at_fault = |to: &NodeStatusReply| {
+        from.connection_errors.contains_key(&to.node) || !(from.is_starved || to.is_starved)
+    };
     let failing = || {
-        from.members
-            .iter()
-            .filter(|to| from.unreachable.contains(&to.node) && report.member_status(to).is_some())
+        from.members.iter().filter(|to| {
+            from.unreachable.contains(&to.node)
+                && report.member_status(to).is_some_and(is_network_at_fault)
+        })
     };
     let targets = list(failing());
     let cause = failing()
@@ -290,6 +323,56 @@ fn expiring_certificate(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The problems of three voters, of which the first leads. `change` edits the statuses of those that respond.
+    fn codes(change: impl FnOnce(&mut Vec<NodeStatusReply>)) -> Vec<&'static str> {
+        let member = |node| AdminMember {
+            node,
+            name: format!("n{node}"),
+            voter: true,
+            ..AdminMember::default()
+        };
+        let status = |node| NodeStatusReply {
+            node,
+            name: format!("n{node}"),
+            phase: "member".to_owned(),
+            role: if node == 1 { "leader" } else { "follower" }.to_owned(),
+            leader: 1,
+            members: [1, 2, 3].map(member).into(),
+            ..NodeStatusReply::default()
+        };
+        let mut statuses = [1, 2, 3].map(status).into();
+        change(&mut statuses);
+        let found = problems(&ClusterReport {
+            overview: &statuses[0],
+            statuses: statuses.iter().collect(),
+        });
+        found.iter().map(|problem| problem.code).collect()
+    }
+
+    #[test]
+    fn overload_is_not_blamed_on_the_network() {
+        assert!(codes(|_| {}).is_empty());
+        let refusing = codes(|nodes| nodes[1].refuses_requests = true);
+        assert_eq!(refusing, ["overloaded"]);
+        let cut_off = |is_starved| {
+            codes(|nodes| {
+                nodes[0].unreachable = vec![3];
+                nodes[2].isolated = true;
+                nodes[2].is_starved = is_starved;
+            })
+        };
+        assert_eq!(cut_off(false), ["connection_fails", "isolated"]);
+        assert_eq!(cut_off(true), ["overloaded"]);
+        let silent_leader = |busy_peers| {
+            codes(|nodes| {
+                nodes.remove(0);
+                nodes[0].busy_peers = busy_peers;
+            })
+        };
+        assert_eq!(silent_leader(vec![]), ["voter_down", "no_leader"]);
+        assert_eq!(silent_leader(vec![1]), ["overloaded"]);
+    }
 
     #[test]
     fn a_node_that_knows_no_voters_is_never_healthy() {

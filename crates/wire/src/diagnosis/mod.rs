@@ -50,6 +50,13 @@ impl<'a> ClusterReport<'a> {
             .filter(|status| status.node == member.node && status.phase == "member")
     }
 
+    /// Whether a member is running, but too busy to have responded.
+    fn is_too_busy(&self, member: &AdminMember) -> bool {
+        let mut statuses = self.statuses.iter();
+        self.status(&member.name).is_none()
+            && statuses.any(|status| status.busy_peers.contains(&member.node))
+    }
+
     /// The number of voters that the cluster should have.
     pub fn voters_target(&self) -> usize {
         voters(self.overview)

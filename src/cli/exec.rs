@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use axum::body::Body;
 use axum::http::Method;
 use bytes::Bytes;
 use commands::Sandbox;
@@ -254,10 +253,7 @@ async fn remote(
         idempotency_key: args.idempotency_key.clone(),
         ..args.options.to_options().into()
     };
-    let body = Some((
-        "application/json",
-        Body::from(serde_json::to_vec(&request)?),
-    ));
+    let body = Some(("application/json", serde_json::to_vec(&request)?.into()));
     let prints_output = !args.json && !args.script.separate_output;
     // A stream is not truncated, and a script may rely on --output-bytes to bound what it reads.
     let is_bounded =
@@ -265,10 +261,8 @@ async fn remote(
     let mut headers = vec![repeat_header(args.allow_repeat)];
     headers.extend((prints_output && !is_bounded).then_some(ACCEPT_EVENTS));
     let response =
-        http_client::open_with_headers(url, Method::POST, "/api/exec", body, &headers).await?;
-    RunPrinter::new(prints_output)
-        .read(response.map(Body::new))
-        .await
+        super::overload::open_patiently(url, Method::POST, "/api/exec", body, &headers).await?;
+    RunPrinter::new(prints_output).read(response).await
 }
 
 /// The fields of a problem document that the CLI displays.

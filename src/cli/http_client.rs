@@ -8,12 +8,13 @@ use axum::http::uri::InvalidUri;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use bytes::Bytes;
 use common::net::authorities::{CaFileError, read_ca_file};
-use common::net::http_client::{ConnectError, HttpClient, HttpError, read_body};
+use common::net::http_client::{ConnectError, HttpClient, HttpError};
 use common::net::proxy::Proxies;
 use hyper::body::Incoming;
 use tokio::sync::OnceCell;
 
 use super::environment::{CA_FILE, OWNER, TOKEN};
+use super::overload::open_patiently;
 use super::session::percent_encode;
 
 /// Maximum size of a buffered response. An exported session can be of any size, but it is held in memory here.
@@ -142,21 +143,25 @@ fn with_owner_query(path: &str) -> String {
     }
 }
 
-/// Sends a request and buffers the response. `body` is a content type and the content.
+/// Sends a request, again if the server is overloaded, and buffers the response. `body` is a content type and the content.
 pub async fn send(
     base: &str,
     method: Method,
     path: &str,
     body: Option<(&str, Bytes)>,
 ) -> Result<Reply, Error> {
-    let body = body.map(|(kind, bytes)| (kind, bytes.into()));
-    read_reply(base, open(base, method, path, body).await?).await
+    buffer(base, open_patiently(base, method, path, body, &[]).await?).await
 }
 
 /// Buffers a response from the server at `base`.
 pub async fn read_reply(base: &str, reply: Response<Incoming>) -> Result<Reply, Error> {
+    buffer(base, reply.map(Body::new)).await
+}
+
+/// Like [`read_reply`], for any body.
+pub async fn buffer(base: &str, reply: Response<Body>) -> Result<Reply, Error> {
     let (status, headers) = (reply.status(), reply.headers().clone());
-    let body = read_body(reply, REPLY_BYTES_MAX).await;
+    let body = axum::body::to_bytes(reply.into_body(), REPLY_BYTES_MAX).await;
     let body = body.map_err(|error| Error::Exchange {
         authority: base.to_owned(),
         source: error.into(),
@@ -204,7 +209,7 @@ pub fn resolve(base: &str, path: &str) -> Result<Uri, Error> {
     parse(format!("{scheme}://{authority}{prefix}{path}"))
 }
 
-/// Like [`send`], but streams the request and response bodies.
+/// Like [`send`], but sends the request once, and streams its body and that of the response.
 pub async fn open(
     base: &str,
     method: Method,

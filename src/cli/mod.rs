@@ -29,6 +29,7 @@ mod key;
 mod lists;
 mod local_args;
 mod migrate;
+mod overload;
 mod package_args;
 mod plural;
 mod progress;

@@ -71,7 +71,10 @@ class Execution:
         self.is_starting = True
         try:
             return await self._follow(spawn, safe)
-        except (UnavailableError, OutcomeUnknownError):
+        except (UnavailableError, OutcomeUnknownError) as error:
+            # An overloaded node can refuse a run that it has queued. Nothing ran, so it may be sent again.
+            if error.code == "queue_full" and not self.has_called and not safe:
+                self.path = ""
             # The idempotency key alone is not enough, because a `--stateless` node forgets its keys when it stops.
             if self.has_called or (self.path and not safe):
                 return None

@@ -34,6 +34,8 @@ JSON_CONTENT = {"Content-Type": "application/json"}
 MODEL_REPLY = {"Prefer": "model-reply"}
 BACKOFF_SECS_MIN = 0.05
 BACKOFF_SECS_MAX = 1.0
+# The share by which a pause may exceed the one that the server asks for.
+JITTER_SHARE_MAX = 0.5
 # Retrying does not resolve these within seconds.
 LASTING_CODES = {"quota_exceeded", "older_member"}
 
@@ -153,11 +155,14 @@ class Transport(Generic[Mode]):
                     outage = error
                 if len(untrusted_nodes) == len(self.urls):
                     raise (doubt or error).with_traceback(None) from None
-                pause_secs = max(backoff_secs * random.uniform(0.5, 1), error.problem.get("retry_after_ms", 0) / 1000)
+                # Clients that were refused together must not return together.
+                asked_secs = error.problem.get("retry_after_ms", 0) / 1000
+                pause_secs = max(backoff_secs * random.uniform(0.5, 1), asked_secs)
+                jitter_secs = asked_secs * random.uniform(0, JITTER_SHARE_MAX)
                 if (doubt and not repeatable) or error.code in LASTING_CODES or time.monotonic() + pause_secs > deadline:
                     # A later refusal does not prove that an earlier attempt had no effect.
                     raise (doubt or outage or error).with_traceback(None) from None
-            await self.mode.sleep(pause_secs)
+            await self.mode.sleep(max(pause_secs, min(pause_secs + jitter_secs, deadline - time.monotonic())))
             backoff_secs = min(backoff_secs * 2, BACKOFF_SECS_MAX)
 
     async def request(
@@ -250,7 +255,10 @@ class Transport(Generic[Mode]):
         # A proxy's error does not say whether a node received the request.
         if response.is_server_error:
             return outcome_unknown(detail)
-        return from_problem({"code": "http_error", "status": response.status_code, "detail": detail})
+        problem: dict[str, Any] = {"code": "http_error", "status": response.status_code, "detail": detail}
+        if (secs := response.headers.get("Retry-After", "")).isdecimal():
+            problem["retry_after_ms"] = 1000 * int(secs)
+        return from_problem(problem)
 
 
 class Handle(Generic[Mode]):

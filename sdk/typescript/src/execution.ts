@@ -97,6 +97,8 @@ export async function execute(transport: Transport, fields: object, tools: Tools
     try {
       return await follow();
     } catch (error) {
+      // An overloaded node can refuse a run that it has queued. Nothing ran, so it may be sent again.
+      if (isTransient(error) && error.code === "queue_full" && !hasCalled && !repeatable) path = "";
       // The idempotency key alone is not enough, because a `--stateless` node forgets its keys when it stops.
       if (isTransient(error) && (hasCalled || (path && !repeatable))) return undefined;
       throw error;

@@ -28,6 +28,8 @@ const PROBE_AFTER_MS = 1000;
 const RETRY_MS = 15_000;
 const BACKOFF_MS_MIN = 50;
 const BACKOFF_MS_MAX = 1000;
+/** The share by which a pause may exceed the one that the server asks for. */
+const JITTER_SHARE_MAX = 0.5;
 /** Retrying does not resolve these within seconds. */
 const LASTING_CODES = ["quota_exceeded", "older_member"];
 
@@ -175,7 +177,8 @@ export class Transport {
         this.#node = (node + 1) % this.#urls.length;
         this.#respondedAt = -Infinity;
         deadline ??= performance.now() + (retryMs ?? this.#options.retry_ms ?? RETRY_MS);
-        const pauseMs = Math.max((backoffMs * (1 + Math.random())) / 2, error.problem.retry_after_ms ?? 0);
+        const askedMs = error.problem.retry_after_ms ?? 0;
+        const pauseMs = Math.max((backoffMs * (1 + Math.random())) / 2, askedMs);
         const isFinal = LASTING_CODES.includes(error.code) || performance.now() + pauseMs > deadline;
         if (error instanceof OutcomeUnknownError) doubt = error;
         if (error instanceof CertificateError) untrustedNodes.add(node);
@@ -183,7 +186,9 @@ export class Transport {
         if (untrustedNodes.size === this.#urls.length) throw doubt ?? error;
         // A later refusal does not prove that an earlier attempt had no effect.
         if (isFinal || (doubt && !repeatable)) throw doubt ?? outage ?? error;
-        await sleep(pauseMs, signal);
+        // Clients that were refused together must not return together.
+        const jitterMs = askedMs * Math.random() * JITTER_SHARE_MAX;
+        await sleep(Math.max(pauseMs, Math.min(pauseMs + jitterMs, deadline - performance.now())), signal);
       }
     }
   }
@@ -262,5 +267,8 @@ export function failure(url: URL, response: Pick<Response, "status" | "headers">
   if (response.headers.get("Content-Type")?.startsWith("application/problem+json")) return fromProblem(JSON.parse(text));
   const detail = `${url}${proxyNote(url)} returned ${response.status}: ${text.slice(0, 200)}`;
   // A proxy's error does not say whether a node received the request.
-  return response.status >= 500 ? outcomeUnknown(detail) : fromProblem({ code: "http_error", status: response.status, detail });
+  if (response.status >= 500) return outcomeUnknown(detail);
+  const secs = response.headers.get("Retry-After") ?? "";
+  const delay = /^\d+$/.test(secs) ? { retry_after_ms: 1000 * Number(secs) } : {};
+  return fromProblem({ code: "http_error", status: response.status, detail, ...delay });
 }

@@ -14,6 +14,7 @@ use tower::ServiceExt as _;
 use crate::cli::event_stream::SILENCE_MAX;
 use crate::cli::exec::problem;
 use crate::cli::http_client::{self, ConnectionLost, Refused, Reply};
+use crate::cli::overload;
 
 /// How long a request is retried. A failover takes a few seconds.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(60);
@@ -117,6 +118,7 @@ pub struct Retries {
     first_failure: Option<Instant>,
     /// The number of consecutive attempts that met an untrusted certificate.
     untrusted_attempts: usize,
+    overloads: u32,
 }
 
 impl Retries {
@@ -145,9 +147,15 @@ impl Retries {
             let next_url = client.url().unwrap_or_default();
             eprintln!("mcp-v8: {failed_url} {reason}; retrying on {next_url}");
         }
-        sleep(RETRY_DELAY).await;
+        let pause = overload_pause(&error, self.overloads);
+        self.overloads += u32::from(pause.is_some());
+        sleep(pause.unwrap_or(RETRY_DELAY).min(RETRY_TIME_MAX)).await;
         Ok(())
     }
+}
+
+fn overload_pause(error: &anyhow::Error, retries: u32) -> Option<Duration> {
+    overload::pause_after(&error.downcast_ref::<Refused>()?.0, retries)
 }
 
 fn refusal_status(error: &anyhow::Error) -> Option<StatusCode> {
@@ -160,6 +168,9 @@ fn refusal_status(error: &anyhow::Error) -> Option<StatusCode> {
 fn transient_reason(error: &anyhow::Error) -> Option<String> {
     if http_client::is_untrusted(error) {
         return Some("has an untrusted certificate".to_owned());
+    }
+    if overload_pause(error, 0).is_some() {
+        return Some("is overloaded".to_owned());
     }
     let Some(Refused(reply)) = error.downcast_ref::<Refused>() else {
         return is_disconnect(error).then(|| "does not respond".to_owned());
@@ -174,12 +185,13 @@ pub fn is_disconnect(error: &anyhow::Error) -> bool {
     error.is::<ConnectionLost>() || error.is::<http_client::Error>()
 }
 
-/// Whether a request was never sent, or was refused by an unavailable node.
+/// Whether a request was never sent, or was refused by an unavailable or overloaded node.
 pub fn had_no_effect(error: &anyhow::Error) -> bool {
     matches!(
         error.downcast_ref::<http_client::Error>(),
         Some(http_client::Error::Connect { .. })
     ) || refusal_status(error) == Some(StatusCode::SERVICE_UNAVAILABLE)
+        || overload_pause(error, 0).is_some()
 }
 
 /// Whether the server refused a request with this error code.

@@ -40,16 +40,30 @@ impl StallMeter {
         lengths.max().unwrap_or_default()
     }
 
+    /// Like [`Self::longest`], but zero unless the recent stalls add up to a quarter of the time.
+    pub fn longest_if_frequent(&self, now: Instant) -> Duration {
+        let (total, _) = self.total_and_longest_within(RECENT, now);
+        match total >= RECENT / 4 {
+            true => self.longest(now),
+            false => Duration::ZERO,
+        }
+    }
+
     /// Whether the runtime stalls again and again. A single stall, such as a pause of the process, does not count.
     pub fn is_starved(&self, now: Instant) -> bool {
+        let (total, longest) = self.total_and_longest_within(STARVATION_WINDOW, now);
+        total - longest >= STARVATION_WINDOW / 2
+    }
+
+    fn total_and_longest_within(&self, window: Duration, now: Instant) -> (Duration, Duration) {
         let (mut total, mut longest) = (Duration::ZERO, Duration::ZERO);
         for (start, end) in self.stalls().all(now) {
-            let within_window = STARVATION_WINDOW.saturating_sub(now.duration_since(end));
+            let within_window = window.saturating_sub(now.duration_since(end));
             let length = within_window.min(end - start);
             total += length;
             longest = longest.max(length);
         }
-        total - longest >= STARVATION_WINDOW / 2
+        (total, longest)
     }
 
     fn stalls(&self) -> MutexGuard<'_, Stalls> {
@@ -102,6 +116,9 @@ mod tests {
         assert_eq!(healthy.longest(now + ms(800)), ms(700));
         let (recent, now) = meter(&[400, 50, 0]);
         assert_eq!(recent.longest(now), ms(400));
+        assert_eq!(recent.longest_if_frequent(now), ms(0));
+        let (frequent, now) = meter(&[200, 250, 100]);
+        assert_eq!(frequent.longest_if_frequent(now), ms(250));
         let (recovered, now) = meter(&[&[400][..], &[0; 20]].concat());
         assert_eq!(recovered.longest(now), ms(0));
         assert_eq!(StallMeter::default().longest(now), ms(0));

@@ -228,7 +228,7 @@ impl Connectivity {
         let links = self.links();
         let round_trips = links.iter().filter_map(|(peer, link)| {
             let latency = link.round_trips.latency()?;
-            let in_network = latency.saturating_sub(self.stall_allowance(link, now));
+            let in_network = latency.saturating_sub(self.frequent_stall_allowance(link, now));
             Some((*peer, in_network.as_millis() as u64))
         });
         round_trips.collect()
@@ -251,7 +251,9 @@ impl Connectivity {
         voters: &[BTreeSet<u64>],
         now: Instant,
     ) -> Option<Duration> {
-        self.majority_time(here, voters, now, |link| self.stall_allowance(link, now))
+        self.majority_time(here, voters, now, |link| {
+            self.frequent_stall_allowance(link, now)
+        })
     }
 
     fn majority_time(
@@ -348,8 +350,17 @@ impl Connectivity {
         2 * (own + peer)
     }
 
-    /// The same, as far as both nodes stall alike. A node that alone cannot keep its time is of no use to its peers,
-    /// whatever the cause. If all are as slow, giving up on one of them would only add to the load.
+    /// The same for the shortest of many round trips, which an occasional stall does not affect.
+    fn frequent_stall_allowance(&self, link: &Link, now: Instant) -> Duration {
+        let (_, peer) = self.stalls_of(link, now);
+        let is_frequent =
+            (link.report.as_ref()).is_some_and(|(_, report)| report.stalls_frequently);
+        let peer = if is_frequent { peer } else { Duration::ZERO };
+        2 * (self.stalls.longest_if_frequent(now) + peer)
+    }
+
+    /// The part of a round trip that stalls can explain, as far as both nodes stall alike. A node that alone cannot
+    /// keep its time is of no use to its peers. If all are as slow, giving up on one would only add to the load.
     fn shared_stall_allowance(&self, link: &Link, now: Instant) -> Duration {
         let (own, peer) = self.stalls_of(link, now);
         4 * own.min(peer)
@@ -470,6 +481,7 @@ mod tests {
         let answer = |peer, stall_ms, round_trip_ms| {
             let report = ConnectivityReport {
                 stall_ms,
+                stalls_frequently: true,
                 ..report(peer, &[])
             };
             connectivity.probe_answered(peer, report, now);

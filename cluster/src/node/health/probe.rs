@@ -110,7 +110,8 @@ impl Core {
         let unusable = self.connectivity.unusable(member.node, Instant::now());
         let reaches = |node| !unusable.contains(&node);
         let majority_round_trip = self.majority_round_trip(member);
-        let stall = self.connectivity.stalls.longest(Instant::now());
+        let stalls = &self.connectivity.stalls;
+        let stall = stalls.longest(Instant::now());
         let bucket = *self.connectivity.bucket.borrow();
         ConnectivityReport {
             node: member.node,
@@ -131,6 +132,7 @@ impl Core {
                 reaches(voter) && self.connectivity.is_steady(voter, Instant::now())
             }),
             stall_ms: u32::try_from(stall.as_millis()).unwrap_or(u32::MAX),
+            stalls_frequently: !stalls.longest_if_frequent(Instant::now()).is_zero(),
             is_busy: self.is_busy(),
             padding: Vec::new(),
         }

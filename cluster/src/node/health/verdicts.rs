@@ -50,7 +50,7 @@ fn count(rounds: u32, holds: bool) -> u32 {
 /// closer to a majority. When all are busy, a new leader would do no better.
 fn idler_voters(core: &Core, member: &MemberParts) -> BTreeSet<u64> {
     let now = Instant::now();
-    let stall = core.connectivity.stalls.longest(now);
+    let stall = core.connectivity.stalls.longest_if_frequent(now);
     let round_trip = core.majority_round_trip(member).unwrap_or_default();
     if round_trip < core.options.timings.round_trip_max() || stall < round_trip / 4 {
         return BTreeSet::new();

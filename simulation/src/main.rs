@@ -18,6 +18,7 @@ mod rare_paths;
 mod replicas;
 mod scenario;
 mod seed;
+mod starvation;
 mod trace;
 mod workload;
 mod world;

@@ -18,6 +18,7 @@ use crate::network::{PORT, name_of};
 use crate::plan::{JoinerRole, Plan, pick};
 use crate::process::{self, Control, Exit};
 use crate::rare_paths::RarePath;
+use crate::starvation::Schedule;
 use crate::{trace, workload};
 
 const SECRET: &str = "the secret of a simulated cluster";
@@ -31,6 +32,8 @@ pub enum Pause {
     Frozen,
     /// As by closing a laptop: the machine is silent, and `Instant` stands still.
     Suspended,
+    /// Like `Frozen`, but only until the process next gets a CPU.
+    Starved,
 }
 
 struct Process {
@@ -53,6 +56,8 @@ pub struct Node {
     pub wakes_ms: u64,
     /// When the disk becomes fast again.
     pub slow_disk_ends_ms: u64,
+    /// Set while the process gets too little CPU.
+    pub starvation: Option<Schedule>,
 }
 
 impl Node {
@@ -66,6 +71,7 @@ impl Node {
             level,
             wakes_ms: 0,
             slow_disk_ends_ms: 0,
+            starvation: None,
         }
     }
 
@@ -134,11 +140,13 @@ impl Node {
         let Some((pause, since_ms)) = process.pause.take() else {
             return;
         };
-        trace::note(format_args!("{} resumes", self.machine.name));
+        if pause != Pause::Starved {
+            trace::note(format_args!("{} resumes", self.machine.name));
+        }
         self.enter(|process| {
             process.runtime.block_on(async {
                 match pause {
-                    Pause::Frozen => {
+                    Pause::Frozen | Pause::Starved => {
                         tokio::time::advance(Duration::from_millis(now_ms - since_ms)).await
                     }
                     Pause::Suspended => self.machine.clock.anchor(now_ms),

@@ -30,9 +30,12 @@ rare_paths! {
     BlockedLeaderResigned = "the other voters cannot connect to this node",
     DistantLeaderResigned = "much slower than those of another voter",
     LossyLeaderResigned = "lose packets, which delays its commits",
+    StarvedLeaderResigned = "gets much less CPU time",
+    LeaderKeptWhileAllStarved,
     LeaderMuted = "sends no heartbeats until",
     DrainedLeaderHandedOver = "leadership transferred",
     NodeIsolated = "this node is isolated",
+    OverloadedNodeIsolated = "too overloaded to stay in contact",
     NodeMarkedDown = "marking it down",
     // Membership.
     ClusterPlanned = "forming a cluster",

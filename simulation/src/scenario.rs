@@ -1,4 +1,4 @@
-//! The phases of a seed: random faults, progress despite a faulty minority, recovery, and a final audit.
+//! The phases of a seed: random faults, progress despite a faulty minority, recovery, starvation, and a final audit.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +13,7 @@ use crate::operator::Request;
 use crate::plan::{chance, pick};
 use crate::rare_paths::RarePath;
 use crate::world::{Violated, World};
-use crate::{trace, workload};
+use crate::{starvation, trace, workload};
 
 /// The bound on every wait for progress, in simulated time.
 const PROGRESS_MS_MAX: u64 = 30_000;
@@ -31,6 +31,7 @@ pub fn run(world: &mut World) -> Result<(), Violated> {
     inject_faults(world)?;
     serve_with_faulty_minority(world)?;
     recover(world)?;
+    starvation::run(world)?;
     workload::stop_clients();
     trace::note(format_args!("PHASE audit"));
     let everyone = Machines::ALL;
@@ -144,14 +145,19 @@ fn serve_with_faulty_minority(world: &mut World) -> Result<(), Violated> {
         let target = world.rng.usize(..world.nodes.len());
         world.request(Request::Demote, target);
     }
-    let goal = format!("the healthy majority ({healthy:?}) serves steadily");
-    require(world, &goal, Quorum::Any(healthy), |cluster| {
-        workload::probe(cluster, STEADY_ROUNDS)
-    })?;
+    require_steady_service(world, healthy)?;
     if faulty.contains(&leader) {
         trace::reach(RarePath::ServedDespiteFaultyLeader);
     }
     Ok(())
+}
+
+/// Requires one of the healthy machines, which include a majority of the voters, to serve steadily.
+pub fn require_steady_service(world: &mut World, healthy: Machines) -> Result<(), Violated> {
+    let goal = format!("the healthy majority ({healthy:?}) serves steadily");
+    require(world, &goal, Quorum::Any(healthy), |cluster| {
+        workload::probe(cluster, STEADY_ROUNDS)
+    })
 }
 
 /// Ends all faults, and requires every node to serve again.

@@ -29,6 +29,8 @@ struct Trace {
     is_printed: bool,
     /// The lines of the current step with their times. Machines take turns within a step, so these need sorting.
     lines: Vec<(u64, String)>,
+    /// The paths that the current phase must not reach.
+    forbidden: Vec<RarePath>,
     hasher: crc32fast::Hasher,
     report: Report,
 }
@@ -94,6 +96,14 @@ pub fn count_operation(name: &str) {
 /// Records that the seed has reached a rare path.
 pub fn reach(path: RarePath) {
     TRACE.with_borrow_mut(|trace| trace.report.paths.insert(path));
+    if TRACE.with_borrow(|trace| trace.forbidden.contains(&path)) {
+        violate("calm under starvation", format_args!("{path:?}"));
+    }
+}
+
+/// From now on, these paths and no others fail the seed.
+pub fn forbid(paths: Vec<RarePath>) {
+    TRACE.with_borrow_mut(|trace| trace.forbidden = paths);
 }
 
 /// Whether the seed has reached a path.

@@ -75,6 +75,7 @@ impl World {
     fn step(&mut self, limit_ms: u64) {
         for index in 0..self.nodes.len() {
             self.supervise(index);
+            self.throttle(index);
         }
         self.attend_cluster();
         let next_ms = self.network.next_arrival_ms().unwrap_or(u64::MAX);
@@ -189,6 +190,7 @@ impl World {
             }
             self.nodes[index].wakes_ms = self.now_ms;
             self.nodes[index].slow_disk_ends_ms = self.now_ms;
+            self.nodes[index].starvation = None;
         }
     }
 }

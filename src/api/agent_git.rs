@@ -1,7 +1,6 @@
 //! Routes that exchange commits and edits between an agent's workspace and a checkout.
 
 use agents::{ConflictHandling, RefreshedWorkspace};
-use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Uri, header};
@@ -15,6 +14,7 @@ use utoipa_axum::routes;
 
 use super::id_path::IdPath;
 use super::openapi::problems;
+use super::reply::Json;
 use super::{Problem, input};
 
 problems! {

@@ -4,7 +4,6 @@ use std::convert::Infallible;
 
 use agents::projects::DiffBase;
 use agents::{AgentLog, AgentReport, AgentUpdate, AppliedChanges};
-use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri, header};
 use axum::response::sse::{Event as SseEvent, KeepAlive, Sse};
@@ -20,6 +19,7 @@ use utoipa_axum::routes;
 use super::agents::{LIST_LIMIT, ReadProblems};
 use super::id_path::IdPath;
 use super::openapi::problems;
+use super::reply::Json;
 use super::{Problem, input};
 
 problems! {

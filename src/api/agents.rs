@@ -3,7 +3,6 @@
 use agents::{
     Agent, AgentFork, AgentForks, AgentList, AgentMessage, AgentStatus, CreatedAgent, NewAgent,
 };
-use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse as _, Response};
@@ -18,6 +17,7 @@ use super::executions::WaitQuery;
 use super::id_path::IdPath;
 use super::input::{self, JsonBody};
 use super::openapi::problems;
+use super::reply::Json;
 use super::{Problem, exec};
 
 problems! {

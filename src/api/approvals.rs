@@ -1,8 +1,8 @@
 //! Routes that list approvals and decide them.
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::Uri;
-use axum::{Extension, Json};
 use common::audit::AuditNote;
 use common::caller::Caller;
 use serde::Deserialize;
@@ -17,6 +17,7 @@ use super::Problem;
 use super::id_path::IdPath;
 use super::input::{self, JsonBody};
 use super::openapi::problems;
+use super::reply::Json;
 use super::tasks::task_id;
 
 problems! {

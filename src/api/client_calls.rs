@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use axum::Json;
 use axum::extract::{Path, State};
 use common::caller::Caller;
 use common::error_code::ErrorCode;
@@ -22,6 +21,7 @@ use super::id_path::IdPath;
 use super::input::JsonBody;
 use super::openapi::problems;
 use super::prefer::LONG_POLL_MAX;
+use super::reply::Json;
 use super::tasks::task_id;
 
 const LEASE_MS_DEFAULT: u64 = 30_000;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use axum::{Extension, Json};
+use axum::Extension;
 use cluster::proto::admin_server::Admin;
 use cluster::proto::{
     AdminEngine, AdminMember, ListEnginesRequest, ListMcpServersRequest, McpServerStatus,
@@ -19,6 +19,7 @@ use utoipa_axum::routes;
 use wire::diagnosis::{ClusterProblem, ClusterReport};
 
 use super::openapi::problems;
+use super::reply::Json;
 use super::survey::{Surveyor, answer, target};
 use super::{Problem, input};
 

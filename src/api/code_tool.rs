@@ -1,7 +1,6 @@
 //! The route that defines the code tool for an application's own model.
 
 use agents::code_tool::CodeToolDefinition;
-use axum::Json;
 use axum::extract::State;
 use common::caller::Caller;
 use service::Services;
@@ -12,6 +11,7 @@ use wire::CodeToolRequestBody;
 use super::Problem;
 use super::input::JsonBody;
 use super::openapi::problems;
+use super::reply::Json;
 
 problems! {
     DefineProblems: InvalidRequest InvalidJson LimitTooLarge BodyTooLarge SessionsOff SessionNotFound TemplateNotFound

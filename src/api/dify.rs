@@ -7,7 +7,7 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{any, post};
-use axum::{Extension, Json, Router};
+use axum::{Extension, Router};
 use common::audit::AuditNote;
 use common::caller::Caller;
 use common::error_code::ErrorCode;
@@ -18,6 +18,7 @@ use service::steps::{Step, StepOutcome};
 
 use super::Problem;
 use super::input::JsonBody;
+use super::reply::Json;
 
 const PREFIX: &str = "/dify/";
 const KEY_HEADER: &str = "x-api-key";

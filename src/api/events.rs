@@ -7,7 +7,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, header};
 use axum::response::sse::{Event as SseEvent, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
-use common::caller::Caller;
+use common::caller::{Caller, Owner};
 use futures::{Stream, StreamExt};
 use runs::executions::RunEvents;
 use runs::run::{ClientEvent, Event};
@@ -19,6 +19,7 @@ use wire::{ClientCallBody, GapBody, LineBody, PartialBody, StartBody};
 use super::Problem;
 use super::executions::{OneProblems, execution_id};
 use super::prefer::Prefer;
+use super::reply::{json_event, json_text};
 
 /// The route for execution events.
 pub fn routes() -> OpenApiRouter<Services> {
@@ -76,7 +77,11 @@ pub async fn events(
     };
     let events = state.executions.events_after(&caller, &id, seen).await?;
     let prefer = Prefer::of(&headers);
-    let stream = events.map(move |event| Ok(to_sse_event(event, prefer)));
+    let owner = caller.owner;
+    let stream = events.then(move |event| {
+        let owner = owner.clone();
+        async move { Ok(to_sse_event(&owner, event, prefer).await) }
+    });
     Ok(Sse::new(stream).keep_alive(KeepAlive::new().interval(KEEP_ALIVE).text("keep-alive")))
 }
 
@@ -91,16 +96,21 @@ pub fn wants_stream(headers: &HeaderMap) -> bool {
 }
 
 /// Renders the events of a streamed run.
-pub fn run_response(events: RunEvents, prefer: Prefer) -> Response {
-    let events = events.map(move |event| {
-        let named = |name: &str| SseEvent::default().event(name);
-        match event {
-            Ok(ClientEvent::Started(id)) => named("start").json_data(StartBody {
-                execution_id: id.to_string(),
-            }),
-            Ok(ClientEvent::Output(event)) => Ok(to_sse_event(event, prefer)),
-            Ok(ClientEvent::Call(call)) => named("call").json_data(ClientCallBody::from(call)),
-            Err(error) => named("error").json_data(Problem::from(error)),
+pub fn run_response(events: RunEvents, owner: Owner, prefer: Prefer) -> Response {
+    let events = events.then(move |event| {
+        let owner = owner.clone();
+        async move {
+            Ok::<_, Infallible>(match event {
+                Ok(ClientEvent::Started(id)) => {
+                    let execution_id = id.to_string();
+                    json_event(&owner, "start", StartBody { execution_id }).await
+                }
+                Ok(ClientEvent::Output(event)) => to_sse_event(&owner, event, prefer).await,
+                Ok(ClientEvent::Call(call)) => {
+                    json_event(&owner, "call", ClientCallBody::from(call)).await
+                }
+                Err(error) => json_event(&owner, "error", Problem::from(error)).await,
+            })
         }
     });
     let keep_alive = KeepAlive::new().interval(KEEP_ALIVE).text("keep-alive");
@@ -112,8 +122,9 @@ pub fn run_response(events: RunEvents, prefer: Prefer) -> Response {
         .into_response()
 }
 
-fn to_sse_event(event: Event, prefer: Prefer) -> SseEvent {
-    let data = match event {
+async fn to_sse_event(owner: &Owner, event: Event, prefer: Prefer) -> SseEvent {
+    let numbered = |name: &str, seq: u64| SseEvent::default().event(name).id(seq.to_string());
+    match event {
         Event::Line {
             seq,
             level,
@@ -126,16 +137,12 @@ fn to_sse_event(event: Event, prefer: Prefer) -> SseEvent {
                 text,
                 rest,
             };
-            SseEvent::default()
-                .event("line")
-                .id(seq.to_string())
-                .json_data(line)
+            let json = json_text(owner, line).await;
+            numbered("line", seq).data(json)
         }
         Event::Partial { level, text } => {
             let level = level.into();
-            SseEvent::default()
-                .event("partial")
-                .json_data(PartialBody { level, text })
+            json_event(owner, "partial", PartialBody { level, text }).await
         }
         Event::Gap {
             seq,
@@ -147,14 +154,12 @@ fn to_sse_event(event: Event, prefer: Prefer) -> SseEvent {
                 dropped,
                 dropped_bytes,
             };
-            SseEvent::default()
-                .event("gap")
-                .id(seq.to_string())
-                .json_data(gap)
+            let json = json_text(owner, gap).await;
+            numbered("gap", seq).data(json)
         }
-        Event::End(execution) => SseEvent::default()
-            .event("end")
-            .json_data(prefer.execution_body(*execution)),
-    };
-    data.expect("event bodies always serialize to JSON")
+        Event::End(execution) => {
+            let body = Box::new(prefer.execution_body(*execution));
+            json_event(owner, "end", body).await
+        }
+    }
 }

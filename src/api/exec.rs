@@ -1,11 +1,12 @@
 //! `POST /api/exec`: runs code, either synchronously or in the background.
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json};
 use common::audit::AuditNote;
 use common::caller::Caller;
+use common::offload;
 use runs::run::{Execution, Status};
 use serde::Serialize;
 use service::Services;
@@ -17,6 +18,7 @@ use wire::{ExecutionBody, ExecutionRequestBody};
 use super::input::BufferedBody;
 use super::openapi::problems;
 use super::prefer::Prefer;
+use super::reply::Json;
 use super::{Problem, body, events};
 
 problems! {
@@ -125,7 +127,9 @@ pub async fn exec(
     uri: Uri,
     body: Result<BufferedBody, Problem>,
 ) -> Result<Response, Problem> {
-    let mut body = body::parse(&headers, &uri, body)?;
+    let bytes = body.as_ref().map_or(0, |body| body.0.len());
+    let parse = move || body::parse(&headers, &uri, body).map(|body| (body, headers));
+    let (mut body, headers) = offload::run(&caller.owner, bytes, parse).await?;
     if body.heap.is_some() {
         // Boxed because this path is rare and futures that wait for the cluster are large.
         Box::pin(state.complete(&caller, &mut [&mut body.heap])).await?;
@@ -140,10 +144,8 @@ pub async fn exec(
     let is_streamed = events::wants_stream(&headers) && !prefer.respond_async;
     request.allows_repeat = caller.repeat.is_allowed()?;
     if is_streamed {
-        return Ok(events::run_response(
-            state.executions.stream(&caller, request).await?,
-            prefer,
-        ));
+        let events = state.executions.stream(&caller, request).await?;
+        return Ok(events::run_response(events, caller.owner, prefer));
     }
     if request.client_tools.is_some() {
         return Err(Problem::invalid(

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use common::caller::Caller;
@@ -18,6 +17,7 @@ use wire::{CancelBody, ExecutionBody, ExecutionListBody, OutputBody};
 
 use super::openapi::problems;
 use super::prefer::{LONG_POLL_MAX, Prefer};
+use super::reply::Json;
 use super::{Problem, input};
 
 problems! {

@@ -1,6 +1,5 @@
 //! The route that lists the sessions related to a session by forks.
 
-use axum::Json;
 use axum::extract::{Path, State};
 use common::caller::Caller;
 use serde::Serialize;
@@ -11,6 +10,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Problem;
+use super::reply::Json;
 use super::sessions::ReadProblems;
 
 /// The route for fork trees.

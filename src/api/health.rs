@@ -1,9 +1,9 @@
 //! The health, liveness and readiness routes.
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json};
 use common::caller::{Caller, Role};
 use common::config::{Bound, Hazard, PerLimit, WhileWaiting, hazards};
 use runs::readiness::NodeState;
@@ -15,6 +15,7 @@ use utoipa_axum::routes;
 use wire::diagnosis::ClusterProblem;
 
 use super::openapi::HealthProblems;
+use super::reply::Json;
 use super::survey::Surveyor;
 use super::{Problem, input};
 

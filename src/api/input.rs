@@ -9,15 +9,17 @@ use axum::http::uri::PathAndQuery;
 use axum::http::{HeaderMap, Uri, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
+use common::caller::{Caller, Owner};
 use common::error_code::ErrorCode;
 use common::hint::HintName;
+use common::offload;
 use common::removed::RemovedName;
 use common::util::lenient::Lenient;
-use common::util::{json_text, reserved_key, text};
+use common::util::{bounded, json_text, reserved_key, shorten, text};
 use percent_encoding::percent_decode_str;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use service::Services;
-use wire::{JsonKind, MalformedName, check_names};
+use wire::{JsonKind, MalformedName, check_name_lengths, check_names};
 
 use super::Problem;
 
@@ -56,17 +58,24 @@ fn length(headers: &HeaderMap) -> Option<u64> {
 /// A request body parsed from a JSON object into `T`.
 pub struct JsonBody<T>(pub T);
 
-impl<T: DeserializeOwned> FromRequest<Services> for JsonBody<T> {
+impl<T: DeserializeOwned + Send + 'static> FromRequest<Services> for JsonBody<T> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &Services) -> Result<Self, Problem> {
+        let owner = owner_of(&request);
         let BufferedBody(body) = BufferedBody::from_request(request, state).await?;
-        json(&body).map(Self)
+        offload::run(&owner, body.len(), move || json(&body).map(Self)).await
     }
 }
 
-/// Parses a body as any JSON value. An empty body is `null`.
-pub fn value(body: &[u8]) -> Result<serde_json::Value, Problem> {
+/// The owner whose share of the node a request uses.
+pub fn owner_of(request: &Request) -> Owner {
+    let caller = request.extensions().get::<Caller>();
+    caller.map_or_else(Owner::default, |caller| caller.owner.clone())
+}
+
+/// Parses a body as any JSON value, unless it is sure to exceed `bytes_max`. An empty body is `null`.
+pub fn value(body: &[u8], bytes_max: usize) -> Result<serde_json::Value, Problem> {
     let text = text::decode(body).map_err(|error| {
         Problem::new(
             ErrorCode::InvalidJson,
@@ -76,6 +85,8 @@ pub fn value(body: &[u8]) -> Result<serde_json::Value, Problem> {
     if text.trim_ascii().is_empty() {
         return Ok(serde_json::Value::Null);
     }
+    bounded::check_before_parsing(&text, bytes_max)
+        .map_err(|error| Problem::invalid("value", error.to_string()))?;
     refuse_reserved_key(&text)?;
     check_names(&text, JsonKind::Value).map_err(name_problem)?;
     // Skipping a value checks only its syntax, so it succeeds for valid JSON that exceeds a limit of the parser.
@@ -105,6 +116,9 @@ pub fn json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
         ));
     }
     refuse_reserved_key(&text)?;
+    check_name_lengths(&text, JsonKind::Request).map_err(|error| {
+        Problem::new(ErrorCode::InvalidRequest, error.to_string()).with_field(error.field)
+    })?;
     // A field of raw JSON can hold a lone surrogate, so replace them only if another field has one.
     object(&text).or_else(|problem| match json_text::replace_lone_surrogates(&text) {
         Cow::Owned(replaced) => {
@@ -128,7 +142,7 @@ fn object<T: DeserializeOwned>(text: &str) -> Result<T, Problem> {
     let mut reader = serde_json::Deserializer::from_str(text);
     let parsed = serde_path_to_error::deserialize(&mut reader);
     let parsed = parsed.map_err(|error| {
-        let path = error.path().to_string();
+        let path = shorten::error_message(error.path().to_string());
         let field = (path != "." && path != "?").then_some(path);
         let error = error.into_inner();
         // Report a syntax error even if an invalid field comes before it.
@@ -160,7 +174,7 @@ fn json_problem(error: &serde_json::Error, field: Option<String>) -> Problem {
     if error.is_data() {
         Problem::new(
             ErrorCode::InvalidRequest,
-            describe_parse_error(error.to_string(), field.as_deref()),
+            describe_parse_error(shorten::error_message(error.to_string()), field.as_deref()),
         )
         .hint("see the schema in /api/openapi.json")
         .at(line, column)
@@ -322,9 +336,10 @@ mod tests {
     #[test]
     fn deep_nesting_is_not_reported_as_malformed() {
         let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
-        let code =
-            |text: &str| to_value(value(text.as_bytes()).unwrap_err()).unwrap()["code"].clone();
-        assert!(value(nested(127).as_bytes()).is_ok());
+        let code = |text: &str| {
+            to_value(value(text.as_bytes(), 1024).unwrap_err()).unwrap()["code"].clone()
+        };
+        assert!(value(nested(127).as_bytes(), 1024).is_ok());
         assert_eq!(code(&nested(200)), "invalid_request");
         assert_eq!(code("[1,"), "invalid_json");
     }

@@ -1,6 +1,5 @@
 //! The routes that show a session's variables and databases without changing the session.
 
-use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use common::caller::Caller;
@@ -15,6 +14,7 @@ use utoipa_axum::routes;
 use wire::VariableListBody;
 
 use super::openapi::problems;
+use super::reply::Json;
 use super::session_history::{DiffProblems, point};
 use super::{Problem, input};
 

@@ -1,6 +1,5 @@
 //! The route that lists API keys. Only operators create and revoke keys, through the admin service.
 
-use axum::Json;
 use axum::extract::State;
 use common::caller::{Caller, Role};
 use serde::Serialize;
@@ -13,6 +12,7 @@ use wire::rfc3339;
 
 use super::Problem;
 use super::openapi::CommonProblems;
+use super::reply::Json;
 
 /// The route `/api/keys`.
 pub fn routes() -> OpenApiRouter<Services> {

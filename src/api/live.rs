@@ -13,7 +13,9 @@ use axum::http::{HeaderMap, Method, header};
 use axum::middleware::Next;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
+use common::caller::Caller;
 use common::error_code::ErrorCode;
+use common::offload;
 use common::util::hex;
 use futures::{Stream, StreamExt as _, stream};
 use service::Services;
@@ -180,13 +182,17 @@ impl ListStream {
                 Problem::new(ErrorCode::InvalidRequest, "the page is too large to stream");
             return Err(problem.hint("use a smaller `limit`").into_response());
         };
-        let id = content_id(page.as_bytes());
-        if self.sent_id.as_ref() == Some(&id) {
-            return Ok(None);
-        }
-        let event = Event::default().event("page").id(&id).data(page);
+        let caller = Caller::of_request(&self.request);
+        let sent_id = self.sent_id.clone();
+        let (id, event) = offload::run(&caller.owner, page.len(), move || {
+            let id = content_id(page.as_bytes());
+            let is_new = sent_id.as_ref() != Some(&id);
+            let event = is_new.then(|| Event::default().event("page").id(&id).data(page));
+            (id, event)
+        })
+        .await;
         self.sent_id = Some(id);
-        Ok(Some(event))
+        Ok(event)
     }
 }
 

@@ -1,6 +1,5 @@
 //! The route that moves a session to the node's engine.
 
-use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use common::caller::Caller;
@@ -14,6 +13,7 @@ use utoipa_axum::routes;
 use super::Problem;
 use super::input::{self, JsonBody};
 use super::openapi::problems;
+use super::reply::Json;
 
 problems! {
     MigrationProblems: InvalidRequest InvalidJson BodyTooLarge LimitTooLarge SessionsOff SessionNotFound SessionWaiting AgentState

@@ -54,6 +54,7 @@ mod programs;
 mod projects;
 mod proxy;
 mod public_url;
+mod reply;
 mod revocable_body;
 mod session_creation;
 mod session_history;
@@ -120,11 +121,12 @@ fn routes() -> OpenApiRouter<Services> {
 
 /// The API routes. Apply [`protect`] after merging them with any other routes.
 pub fn router(services: Services, admin: survey::AdminHandle) -> Router {
+    let other_protocols = open_webui::router().merge(dify::router());
     Router::from(openapi::without_error_responses(routes))
+        .layer(from_fn(reply::encode_large))
         .layer(from_fn_with_state(services.clone(), live::stream_lists))
         .layer(from_fn(session_id::apply))
-        .merge(open_webui::router())
-        .merge(dify::router())
+        .merge(other_protocols.layer(from_fn(reply::encode_large)))
         .layer(Extension(survey::Surveyor::new(admin)))
         .layer(DefaultBodyLimit::max(services.config.http.body_bytes_max))
         .method_not_allowed_fallback(no_method)

@@ -1,6 +1,5 @@
 //! The route that tells clients which other nodes they can use.
 
-use axum::Json;
 use axum::extract::State;
 use serde::Serialize;
 use service::Services;
@@ -9,6 +8,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::openapi::CommonProblems;
+use super::reply::Json;
 
 /// The route `/api/nodes`.
 pub fn routes() -> OpenApiRouter<Services> {

@@ -2,9 +2,9 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::Uri;
-use axum::{Extension, Json};
 use cluster::state::PAGE_ROWS_MAX;
 use common::caller::{Caller, Role};
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,7 @@ use utoipa_axum::routes;
 use wire::rfc3339;
 
 use super::openapi::{CommonProblems, problems};
+use super::reply::Json;
 use super::{Problem, input};
 
 problems! {

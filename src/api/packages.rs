@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use axum::Json;
 use axum::extract::{Path, State};
 use common::caller::Caller;
 use runs::packages;
@@ -15,6 +14,7 @@ use utoipa_axum::routes;
 
 use super::Problem;
 use super::openapi::problems;
+use super::reply::Json;
 
 problems! {
     ListProblems: InvalidRequest SessionsOff SessionNotFound HeapDamaged HeapTooLarge EngineUnavailable EngineSuspended Unavailable

@@ -6,7 +6,10 @@ use std::convert::Infallible;
 use axum::http::{HeaderMap, Uri, header};
 use bytes::Bytes;
 use common::error_code::ErrorCode;
+use common::util::bounded::TooManyEntries;
+use common::util::lenient::ENTRIES_MAX;
 use futures::FutureExt as _;
+use memchr::memmem;
 use runs::workspace::{FileContents, FilePath};
 use url::form_urlencoded::Serializer;
 use wire::UniqueFiles;
@@ -16,6 +19,12 @@ use super::disposition::Disposition;
 
 const PATH_HINT: &str =
     "choose a file's path with the name of its part, as in `curl -F in/data.csv=@FILE`";
+
+/// The most bytes of one part's headers, and of the fields that become a query string.
+const TEXT_BYTES_MAX: usize = 64 << 10;
+/// The parts that a form may have in addition to its files: the code and the options.
+const OTHER_PARTS_MAX: usize = 100;
+const LONG_FIELDS: &str = "the non-file fields exceed 64 KiB; send data as a file";
 
 /// A `multipart/form-data` body, as sent by `curl -F code=@main.js -F data.csv=@data.csv -F session=demo`.
 pub struct MultipartForm {
@@ -40,10 +49,12 @@ impl MultipartForm {
             .get(header::CONTENT_TYPE)
             .and_then(|it| it.to_str().ok());
         let boundary = multer::parse_boundary(kind.unwrap_or_default()).map_err(malformed)?;
+        check_parts(&body, &boundary)?;
         let body = futures::stream::iter([Ok::<_, Infallible>(body)]);
         let mut parts = multer::Multipart::new(body, boundary);
         let (mut code, mut files) = (None, UniqueFiles::default());
         let mut options = Serializer::new(uri.query().unwrap_or_default().to_owned());
+        let mut option_bytes = 0;
         while let Some(part) = parts.next_field().await.map_err(malformed)? {
             let disposition = part.headers().get(header::CONTENT_DISPOSITION);
             let disposition = disposition.map_or(&[][..], |value| value.as_bytes());
@@ -86,6 +97,10 @@ impl MultipartForm {
                         Problem::invalid("files", error.to_string()).hint(PATH_HINT)
                     })?;
             } else {
+                option_bytes += name.len() + bytes.len();
+                if option_bytes > TEXT_BYTES_MAX {
+                    return Err(malformed(LONG_FIELDS));
+                }
                 let value = str::from_utf8(&bytes).map_err(|_| {
                     Problem::invalid(&name, format!("the field `{name}` is not valid UTF-8"))
                 })?;
@@ -96,10 +111,35 @@ impl MultipartForm {
         Ok(Self {
             code: code.ok_or_else(|| Problem::invalid("code", "the form has no `code` part"))?,
             files: files.0,
-            options: options
-                .map_err(|_| malformed("the non-file fields exceed 64 KiB; send data as a file"))?,
+            options: options.map_err(|_| malformed(LONG_FIELDS))?,
         })
     }
+}
+
+/// Bounds the number of parts and the size of their headers, which the parser does not. Other faults are left to it.
+fn check_parts(body: &[u8], boundary: &str) -> Result<(), Problem> {
+    let delimiter = format!("\r\n--{boundary}");
+    let delimiters = memmem::Finder::new(&delimiter);
+    // The first delimiter needs no line break before it.
+    let first = &delimiter.as_bytes()[2..];
+    let mut next = memmem::find(body, first).map(|start| &body[start + first.len()..]);
+    let mut count = 0;
+    while let Some(part) = next.filter(|part| !part.starts_with(b"--")) {
+        count += 1;
+        if count > ENTRIES_MAX + OTHER_PARTS_MAX {
+            let detail = format!("the form has {}", TooManyEntries(ENTRIES_MAX));
+            return Err(Problem::invalid("files", detail));
+        }
+        let header_bytes = memmem::find(part, b"\r\n\r\n").unwrap_or(part.len());
+        if header_bytes > TEXT_BYTES_MAX {
+            return Err(malformed("the headers of a part exceed 64 KiB"));
+        }
+        let rest = &part[header_bytes..];
+        next = delimiters
+            .find(rest)
+            .map(|start| &rest[start + delimiter.len()..]);
+    }
+    Ok(())
 }
 
 pub(super) fn malformed(why: impl std::fmt::Display) -> Problem {

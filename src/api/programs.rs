@@ -1,10 +1,10 @@
 //! Routes for durable programs: sending signals, listing steps and events, and resuming from a step.
 
-use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use common::caller::Caller;
+use common::offload;
 use serde::Deserialize;
 use service::Services;
 use tasks::{QuestionId, Signal};
@@ -18,6 +18,7 @@ use super::exec::header_key;
 use super::id_path::IdPath;
 use super::input::{self, BufferedBody};
 use super::openapi::problems;
+use super::reply::Json;
 use super::tasks::{created_response, task_id};
 
 problems! {
@@ -91,12 +92,15 @@ pub async fn signal(
     let question = input::query::<SignalQuery>(&uri)?
         .question
         .map(|it| it.parse::<QuestionId>());
+    let bytes = body.len();
+    let parse = move || input::value(&body, Signal::BYTES_MAX);
+    let value = offload::run(&caller.owner, bytes, parse).await;
     let signal = Signal {
         name,
         question: question
             .transpose()
             .map_err(|why| Problem::invalid("question", why.to_string()))?,
-        value: Some(input::value(&body)?),
+        value: Some(value?),
         key: header_key(&headers)?,
     };
     Ok(Json(

@@ -1,7 +1,6 @@
 //! The route that lists the projects on which agents can work.
 
 use agents::projects::ProjectList;
-use axum::Json;
 use axum::extract::State;
 use common::caller::Caller;
 use service::Services;
@@ -10,6 +9,7 @@ use utoipa_axum::routes;
 
 use super::Problem;
 use super::openapi::problems;
+use super::reply::Json;
 
 problems! {
     ListProblems: ProjectConflict;

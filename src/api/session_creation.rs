@@ -1,6 +1,5 @@
 //! `POST /api/sessions`, which creates or forks a session.
 
-use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use common::audit::AuditNote;
@@ -14,6 +13,7 @@ use wire::{CreateSessionBody, ForkedFrom, SessionBody};
 use super::Problem;
 use super::input::JsonBody;
 use super::openapi::problems;
+use super::reply::Json;
 
 problems! {
     CreateProblems: InvalidRequest InvalidJson BodyTooLarge SessionsOff SessionNotFound SessionExists HeapNotFound

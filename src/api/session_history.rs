@@ -1,6 +1,5 @@
 //! The routes that read a session's history: its runs, its former heads and the differences between two states.
 
-use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use common::caller::Caller;
@@ -14,6 +13,7 @@ use utoipa_axum::routes;
 use wire::{CommitListBody, ReflogBody, SessionDiffBody};
 
 use super::openapi::problems;
+use super::reply::Json;
 use super::sessions::{ReadProblems, sessions};
 use super::{Problem, input};
 

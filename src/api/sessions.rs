@@ -1,6 +1,5 @@
 //! The `/api/sessions` routes: listing, resetting, exporting and deleting sessions.
 
-use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::header::CONTENT_TYPE;
@@ -23,6 +22,7 @@ use wire::{
 use super::Problem;
 use super::input::{self, JsonBody};
 use super::openapi::problems;
+use super::reply::Json;
 
 problems! {
     ReadProblems: InvalidRequest SessionsOff SessionNotFound HeapNotFound HeapDamaged Unavailable NotMember NoLeader Lagging;

@@ -1,6 +1,5 @@
 //! Routes for tags: small, versioned JSON values shared by all nodes.
 
-use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use common::caller::{Caller, Role};
@@ -15,6 +14,7 @@ use wire::{HandOverBody, PutTagBody, TagBody, TagListBody, TagVersionBody, Valid
 use super::Problem;
 use super::input::{self, JsonBody};
 use super::openapi::problems;
+use super::reply::Json;
 
 problems! {
     ListProblems: InvalidRequest NotMember NoLeader Lagging;

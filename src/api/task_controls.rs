@@ -1,6 +1,5 @@
 //! Routes that run a task again, and that pause, resume and trigger a schedule.
 
-use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
@@ -15,6 +14,7 @@ use wire::TaskBody;
 use super::exec::header_key;
 use super::id_path::IdPath;
 use super::openapi::problems;
+use super::reply::Json;
 use super::tasks::{WriteProblems, created_response, task_id};
 use super::{Problem, input};
 

@@ -22,6 +22,7 @@ use wire::{OutputBody, TaskBody};
 
 use super::id_path::IdPath;
 use super::live::{self, ReadPacer};
+use super::reply::json_text;
 use super::tasks::{ReadProblems, task_id};
 use super::{Problem, input};
 
@@ -254,7 +255,7 @@ impl TaskStream {
                 saved_bytes: 0,
             };
         }
-        let body = json(&TaskBody::from(task));
+        let body = json_text(&self.caller.owner, Box::new(TaskBody::from(task))).await;
         let event = (body != self.sent_task).then(|| self.event("task", &body));
         self.sent_task = body;
         Ok(TaskRead {

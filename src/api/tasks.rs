@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse as _, Response};
-use axum::{Extension, Json};
 use common::audit::AuditNote;
 use common::caller::{Caller, Role};
 use common::error_code::ErrorCode;
@@ -22,6 +22,7 @@ use super::id_path::IdPath;
 use super::input::{self, JsonBody};
 use super::openapi::problems;
 use super::prefer::Prefer;
+use super::reply::Json;
 use super::{Problem, exec};
 
 problems! {

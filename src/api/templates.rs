@@ -1,8 +1,8 @@
 //! Routes for templates: named heaps that runs start from.
 
+use axum::Extension;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use axum::{Extension, Json};
 use common::audit::AuditNote;
 use common::caller::Caller;
 use runs::templates::Template;
@@ -14,6 +14,7 @@ use wire::{PutTemplateBody, TemplateListBody};
 use super::Problem;
 use super::input::JsonBody;
 use super::openapi::problems;
+use super::reply::Json;
 
 problems! {
     ListProblems: NotMember NoLeader Lagging;

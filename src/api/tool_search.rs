@@ -1,6 +1,5 @@
 //! The route that searches the tools of the node's MCP servers.
 
-use axum::Json;
 use axum::extract::State;
 use axum::http::Uri;
 use common::caller::Caller;
@@ -12,6 +11,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::openapi::problems;
+use super::reply::Json;
 use super::{Problem, input};
 
 problems! {

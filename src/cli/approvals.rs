@@ -134,7 +134,7 @@ fn write_approval(approval: &ApprovalBody, out: &mut dyn Write) -> io::Result<()
         writeln!(out, "  Warning: {}.", visible(warning))?;
     }
     match &approval.arguments {
-        Some(arguments) => writeln!(out, "  {}", visible(&arguments.to_string())),
+        Some(arguments) => writeln!(out, "  {}", visible(arguments.get())),
         None => writeln!(
             out,
             "  The arguments cannot be read at the moment; see the node's log."

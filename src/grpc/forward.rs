@@ -9,10 +9,11 @@ use cluster::proto::{
     ExecuteInSession, FollowItem, FollowRequest, ForwardReply, ForwardRequest, InspectReply,
     InspectRequest, ListProcessesReply, ListProcessesRequest, PortMessage, forward_server,
 };
-use common::caller::Caller;
+use common::caller::{Caller, Owner};
 use common::error_code::CallerError as _;
-use futures::StreamExt as _;
+use common::offload::{encode_json, parse_json};
 use futures::stream::BoxStream;
+use futures::{Stream, StreamExt as _};
 use runs::client_calls::{CallOwner, Locator};
 use runs::client_tools::CallResult;
 use runs::executions::Executions;
@@ -48,10 +49,17 @@ impl ForwardService {
 }
 
 impl ForwardService {
-    async fn run(&self, run: &ExecuteInSession, wait: Option<Duration>) -> Result<Vec<u8>, Status> {
-        let (mut request, routing) = parsed::<RequestWire>(&run.request_json)?.into_parts();
-        let in_flight = self.runs.memory().in_flight();
-        let hold = in_flight.hold_forwarded(&request.owner, run.request_json.len());
+    async fn run(
+        &self,
+        owner: &Owner,
+        run: ExecuteInSession,
+        wait: Option<Duration>,
+    ) -> Result<Vec<u8>, Status> {
+        let bytes = run.request_json.len();
+        let request = parse_json::<RequestWire>(owner, run.request_json).await;
+        let (mut request, routing) = request.map_err(malformed)?.into_parts();
+        let owner = request.owner.clone();
+        let hold = self.runs.memory().in_flight().hold_forwarded(&owner, bytes);
         let hold = hold.await.map_err(error_status)?;
         request.request_bytes = hold.downgrade();
         let execution = if run.route {
@@ -59,7 +67,8 @@ impl ForwardService {
         } else {
             self.executions.run_here(request, routing, wait).await
         };
-        Ok(json(&ForwardedRun::from(execution.map_err(error_status)?)))
+        let forwarded = ForwardedRun::from(execution.map_err(error_status)?);
+        Ok(encode_json(&owner, forwarded).await)
     }
 
     async fn answer(
@@ -76,12 +85,12 @@ impl ForwardService {
         Ok(match call {
             Call::Get(get) => {
                 let execution = self.runs.wait(&seen()?, wait(get.wait_ms)).await;
-                json(&execution.map_err(error_status)?)
+                encode_json(&caller.owner, execution.map_err(error_status)?).await
             }
             Call::Output(output) => {
                 let query = parsed(&output.query_json)?;
                 let page = self.runs.output(&seen()?, query);
-                json(&page.map_err(error_status)?)
+                encode_json(&caller.owner, page.map_err(error_status)?).await
             }
             Call::Cancel(cancel) => {
                 let id = seen()?;
@@ -100,8 +109,11 @@ impl ForwardService {
                 self.runs.await_background_files().await;
                 json(&self.runs.list(parsed(&list.page_json)?))
             }
-            Call::Execute(execute) => self.run(&execute, None).await?,
-            Call::Submit(submit) => self.run(&submit, Some(wait(submit.wait_ms))).await?,
+            Call::Execute(execute) => self.run(&caller.owner, execute, None).await?,
+            Call::Submit(submit) => {
+                let wait = wait(submit.wait_ms);
+                self.run(&caller.owner, submit, Some(wait)).await?
+            }
             Call::AwaitApplied(entry) => json(&self.executions.await_applied(entry.index).await),
             Call::Offer(offer) => json(&self.executions.accept_offer(offer).await),
             Call::Ping(_) => Vec::new(),
@@ -241,11 +253,11 @@ impl forward_server::Forward for ForwardService {
                     other => Some(other),
                 })
             });
-            events.map(|event| json(&event)).boxed()
+            encode_each(caller.owner, events)
         } else {
             let events = self.runs.events_after(&id, after).map_err(error_status)?;
             let events = events.filter_map(move |event| ready(adapt(event)));
-            events.map(|event| json(&event)).boxed()
+            encode_each(caller.owner, events)
         };
         let events = events.map(|event_json| Ok(FollowItem { event_json }));
         Ok(Response::new(events.boxed()))
@@ -280,7 +292,22 @@ fn wait(ms: u64) -> Duration {
 }
 
 fn parsed<T: DeserializeOwned>(json: &[u8]) -> Result<T, Status> {
-    serde_json::from_slice(json).map_err(|error| Status::invalid_argument(error.to_string()))
+    serde_json::from_slice(json).map_err(malformed)
+}
+
+fn malformed(error: serde_json::Error) -> Status {
+    Status::invalid_argument(error.to_string())
+}
+
+fn encode_each<T: Serialize + Send + 'static>(
+    owner: Owner,
+    events: impl Stream<Item = T> + Send + 'static,
+) -> BoxStream<'static, Vec<u8>> {
+    let encoded = events.then(move |event| {
+        let owner = owner.clone();
+        async move { encode_json(&owner, event).await }
+    });
+    encoded.boxed()
 }
 
 fn json(value: &impl Serialize) -> Vec<u8> {

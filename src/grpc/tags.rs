@@ -9,6 +9,7 @@ use cluster::proto::{
 use common::audit::{AuditNote, audit_identity};
 use common::caller::{Caller, Role};
 use common::error_code::{CallerError as _, ErrorCode};
+use common::offload;
 use serde_json::value::RawValue;
 use service::access::Access;
 use sessions::tags::{Error, Filter, Freshness, NewTag, Tag, Tags};
@@ -73,9 +74,10 @@ impl tags_server::Tags for TagsService {
             if_version,
             heap,
         } = request.into_inner();
+        let value = offload::run(&caller.owner, value.len(), move || json(value)).await;
         let new = NewTag {
             name,
-            value: json(value).map_err(error_status)?,
+            value: value.map_err(error_status)?,
             heap: heap_of(&heap)?,
             if_version,
         };

@@ -1,11 +1,14 @@
 //! Keeps work that grows with a request or a reply off the runtime's threads, which also serve heartbeats and probes.
 
 use std::any::Any;
+use std::io;
 use std::sync::LazyLock;
 
 use base::erased::spawn_blocking;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::caller::Owner;
 use crate::fair_semaphore::FairSemaphore;
@@ -70,6 +73,104 @@ fn run_on_thread(
     .boxed()
 }
 
+/// Parses JSON with [`run`].
+///
+/// # Errors
+/// The bytes are not JSON, or do not match `T`.
+pub async fn parse_json<T: DeserializeOwned + Send + 'static>(
+    owner: &Owner,
+    json: Vec<u8>,
+) -> serde_json::Result<T> {
+    run(owner, json.len(), move || serde_json::from_slice(&json)).await
+}
+
+/// Encodes plain data as JSON: at once if the result is small, and otherwise on another thread.
+pub fn encode_json<T: Serialize + Send + 'static>(
+    owner: &Owner,
+    value: T,
+) -> impl Future<Output = Vec<u8>> + Send + use<'_, T> {
+    // Encoded before the future is made, which then need not have room for `value`.
+    let encoded = encode_if_small(value);
+    async move {
+        match encoded {
+            Ok(json) => json,
+            Err(large) => large.encode(owner).await,
+        }
+    }
+}
+
+/// Encodes plain data as JSON, for a caller that cannot wait.
+///
+/// # Errors
+/// The JSON exceeds [`INLINE_BYTES_MAX`].
+pub fn encode_if_small<T: Serialize + Send + 'static>(value: T) -> Result<Vec<u8>, LargeJson> {
+    encode_within(&value, INLINE_BYTES_MAX).ok_or_else(|| {
+        LargeJson(Box::new(move |bytes_max: usize| {
+            encode_within(&value, bytes_max)
+        }))
+    })
+}
+
+/// A value whose JSON is too large to encode on the runtime's threads.
+pub struct LargeJson(Box<dyn Fn(usize) -> Option<Vec<u8>> + Send>);
+
+impl LargeJson {
+    /// Encodes the value. Its size is unknown, so it goes to the threads for the largest work only after an attempt on
+    /// the others.
+    pub fn encode(self, owner: &Owner) -> BoxFuture<'_, Vec<u8>> {
+        let encode = self.0;
+        async move {
+            let attempt = move || encode(MEDIUM_BYTES_MAX).ok_or(encode);
+            match run(owner, MEDIUM_BYTES_MAX, attempt).await {
+                Ok(json) => json,
+                Err(encode) => {
+                    let json = run(owner, usize::MAX, move || encode(usize::MAX)).await;
+                    json.expect("there was no limit")
+                }
+            }
+        }
+        .boxed()
+    }
+}
+
+fn encode_within(value: &impl Serialize, bytes_max: usize) -> Option<Vec<u8>> {
+    let mut buffer = BoundedBuffer {
+        bytes: Vec::with_capacity(256),
+        bytes_max,
+    };
+    match serde_json::to_writer(&mut buffer, value) {
+        Ok(()) => Some(buffer.bytes),
+        Err(error) => {
+            assert!(error.is_io(), "plain data serializes to JSON: {error}");
+            None
+        }
+    }
+}
+
+struct BoundedBuffer {
+    bytes: Vec<u8>,
+    bytes_max: usize,
+}
+
+impl io::Write for BoundedBuffer {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_all(bytes).map(|()| bytes.len())
+    }
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        if bytes.len() > self.bytes_max - self.bytes.len() {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        self.bytes.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::panic::AssertUnwindSafe;
@@ -84,6 +185,20 @@ mod tests {
         let thread_id = || thread::current().id();
         assert_eq!(run(&owner, INLINE_BYTES_MAX, thread_id).await, here);
         assert_ne!(run(&owner, INLINE_BYTES_MAX + 1, thread_id).await, here);
+    }
+
+    #[tokio::test]
+    async fn json_of_every_size_is_complete() {
+        let owner = Owner::default();
+        for limit in [INLINE_BYTES_MAX, MEDIUM_BYTES_MAX] {
+            for bytes in [limit, limit + 1] {
+                let text = "a".repeat(bytes - 2);
+                let is_small = encode_if_small(text.clone()).is_ok();
+                assert_eq!(is_small, bytes == INLINE_BYTES_MAX);
+                let json = encode_json(&owner, text.clone()).await;
+                assert!(parse_json::<String>(&owner, json).await.unwrap() == text);
+            }
+        }
     }
 
     #[tokio::test]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use cluster::proto::{CreateTask, TaskFailure, TaskRecord};
 use common::caller::Caller;
 use common::error_code::ErrorCode;
+use common::offload;
 use common::util::clock::now_ms;
 use futures::future::BoxFuture;
 use runs::run::program::LOSSES_MAX;
@@ -47,7 +48,7 @@ impl Tasks {
         record::check_options(&command)?;
         super::requirements::add_needs(&mut command, needs);
         if let Some(long) = long {
-            let json = serde_json::to_vec(&long).expect("plain data serializes to JSON");
+            let json = offload::encode_json(&caller.owner, long).await;
             let put = inner
                 .blobs
                 .put_for(&caller.owner, json.into(), caller.deadline());

@@ -9,6 +9,7 @@ use cluster::proto::reply::Outcome;
 use cluster::proto::{Contributors, CreateTask, Reason, Refused};
 use cluster::state::{TEXT_BYTES_MAX, are_labels};
 use common::caller::Caller;
+use common::offload;
 use runs::run::is_idempotency_key;
 use runs::run::program::LOSSES_MAX;
 use sessions::{HeapId, Target};
@@ -70,7 +71,9 @@ impl Tasks {
         let record = state
             .idempotency(writer.principal, writer.owner, KEY_SCOPE, key)
             .await?;
-        if record.is_some_and(|record| record.request_digest == digest(new)) {
+        if let Some(record) = record
+            && record.request_digest == offloaded_digest(new).await
+        {
             return Ok(Some(EarlierAttempt::Task));
         }
         let has_run = self.inner.executions.has_earlier_run(&new.request).await?;
@@ -108,7 +111,7 @@ impl Tasks {
         let deadline = caller.deadline();
         let id = TaskId::random();
         let digest = match new.request.idempotency_key {
-            Some(_) => digest(&new).to_vec(),
+            Some(_) => offloaded_digest(&new).await.to_vec(),
             None => Vec::new(),
         };
         if let Err(error) = Box::pin(self.admit(caller, &mut new)).await {
@@ -150,7 +153,7 @@ impl Tasks {
         }
         let _references = inner.blobs.reference_guard();
         if let Some(long) = long {
-            let json = serde_json::to_vec(&long).expect("plain data serializes to JSON");
+            let json = offload::encode_json(&caller.owner, long).await;
             let put = inner.blobs.put_for(&caller.owner, json.into(), deadline);
             command.request_blob = put.await?.0.to_vec();
         }
@@ -334,6 +337,14 @@ pub(super) fn check_key(key: Option<&str>) -> Result<(), Error> {
         });
     }
     Ok(())
+}
+
+async fn offloaded_digest(new: &NewTask) -> [u8; 32] {
+    let copy = Box::new(new.clone());
+    offload::run(&new.request.owner, new.request.bytes(), move || {
+        digest(&copy)
+    })
+    .await
 }
 
 /// Hashes a request, to detect that an idempotency key is reused for a different one.

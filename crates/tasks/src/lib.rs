@@ -56,6 +56,7 @@ use cluster::proto::{DeleteTask, HandOver, Reason, Refused, TaskRecord};
 use common::audit::AuditNote;
 use common::caller::{Caller, Owner, Role};
 use common::config::TasksConfig;
+use common::offload;
 use common::util::clock::now_ms;
 use runs::executions::Executions;
 use runs::run::{ExecutionId, StoredReply};
@@ -298,7 +299,10 @@ impl Inner {
     async fn report_of(&self, record: &TaskRecord) -> Result<Option<StoredReply>, Error> {
         let report = match (&record.report[..], &record.report_blob[..]) {
             ([], []) => return Ok(None),
-            ([], blob) => StoredReply::decode(&self.blob(blob).await?),
+            ([], hash) => {
+                let (blob, owner) = (self.blob(hash).await?, Owner::of_record(&record.owner));
+                offload::run(&owner, blob.len(), move || StoredReply::decode(&blob)).await
+            }
             (report, _) => StoredReply::decode(report),
         };
         report
@@ -308,6 +312,9 @@ impl Inner {
 
     async fn long_request(&self, record: &TaskRecord) -> Result<LongRequest, Error> {
         let blob = self.blob(&record.request_blob).await?;
-        Ok(RecordKey::Task(&record.id).json("request_blob", &blob)?)
+        let (id, bytes) = (record.id.clone(), blob.len());
+        let parse = move || RecordKey::Task(&id).json::<LongRequest>("request_blob", &blob);
+        let owner = Owner::of_record(&record.owner);
+        Ok(offload::run(&owner, bytes, parse).await?)
     }
 }

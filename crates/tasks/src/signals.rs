@@ -13,8 +13,6 @@ use stored_data::proposal::admit_write;
 
 use super::{Error, QuestionId, StateConflict, Task, TaskId, Tasks};
 
-/// Maximum size of a signal's value, as JSON.
-const BYTES_MAX: usize = 64 << 10;
 /// Maximum number of attempts to match a signal to a wait, when the program's waits keep changing concurrently.
 const MATCH_ATTEMPTS_MAX: usize = 32;
 
@@ -42,9 +40,11 @@ impl Tasks {
         &self,
         caller: &Caller,
         id: &TaskId,
-        signal: Signal,
+        mut signal: Signal,
     ) -> Result<Task, Error> {
         let bytes = signal.validated_content()?;
+        // A tree can take a hundred times the bytes, so none is held while the signal waits for the cluster.
+        let json = signal.value.take().map(|_| bytes.clone());
         let digest = Sha256::new()
             .chain_update(&signal.name)
             .chain_update([0])
@@ -66,9 +66,14 @@ impl Tasks {
                 None => ask.until_ms == 0 || ask.until_ms > now_ms(),
             });
             let runs = self.inner.executions.runs();
-            if let Some((ask, value)) = ask.zip(signal.value.as_ref())
+            if let Some((ask, json)) = ask.zip(json.as_ref())
+                && !ask.schema.is_empty()
+                && let value = serde_json::from_slice::<Value>(json).map_err(|error| Error::Field {
+                    field: "value",
+                    reason: error.to_string(),
+                })?
                 && let Some(why) =
-                    Box::pin(runs.signal_mismatch(&caller.owner, &ask.schema, value)).await?
+                    Box::pin(runs.signal_mismatch(&caller.owner, &ask.schema, &value)).await?
                 // The question that a retry has already answered may have had another schema.
                 && !self.is_retry(caller, id.as_str().as_bytes(), signal.key.as_deref(), &digest[..]).await?
             {
@@ -119,6 +124,9 @@ impl Tasks {
 }
 
 impl Signal {
+    /// Maximum size of a signal's value, as JSON.
+    pub const BYTES_MAX: usize = 64 << 10;
+
     /// Validates the signal and returns the content of its inbox message.
     fn validated_content(&self) -> Result<Vec<u8>, Error> {
         let bytes = self
@@ -137,12 +145,13 @@ impl Signal {
                 "idempotency_key",
                 "an idempotency key must be 1 to 256 bytes without control characters".to_owned(),
             )
-        } else if bytes.len() > BYTES_MAX {
+        } else if bytes.len() > Self::BYTES_MAX {
             (
                 "value",
                 format!(
-                    "the signal is {} bytes; the limit is {BYTES_MAX}",
-                    bytes.len()
+                    "the signal is {} bytes; the limit is {}",
+                    bytes.len(),
+                    Self::BYTES_MAX
                 ),
             )
         } else {

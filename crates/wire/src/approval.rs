@@ -1,10 +1,13 @@
 //! JSON types for approvals and decisions.
 
 use cluster::proto::ApprovalDecision;
+use cluster::state::APPROVAL_OUTCOME_BYTES_MAX;
+use common::util::bounded::{self, Extent, TREE_DEPTH_MAX};
 use common::util::json_text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_json::value::{RawValue, to_raw_value};
 use tasks::TaskId;
 use tasks::approvals::{Approval, ApprovalId, ApprovalKind, Decision};
 use utoipa::ToSchema;
@@ -37,7 +40,9 @@ pub struct ApprovalBody {
     pub tool: String,
     /// What will be sent. In a task, omitted if long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub arguments: Option<Value>,
+    #[schemars(with = "Option<Value>")]
+    #[schema(value_type = Option<Value>)]
+    pub arguments: Option<Box<RawValue>>,
     /// When it was requested (RFC 3339, UTC).
     #[schema(format = DateTime)]
     pub requested_at: String,
@@ -60,15 +65,13 @@ pub struct ApprovalBody {
 
 impl From<&Approval> for ApprovalBody {
     fn from(approval: &Approval) -> Self {
-        // Arguments that are nested too deeply for the parser are shown as their JSON text.
-        let parse = |json: &str| json_text::parse(json).unwrap_or_else(|_| json.into());
         Self {
             approval_id: approval.id.to_string(),
             task_id: approval.task.to_string(),
             task_name: approval.task_name.clone(),
             kind: approval.kind,
             tool: approval.tool.clone(),
-            arguments: approval.arguments.as_deref().map(parse),
+            arguments: approval.arguments.as_deref().map(shown_arguments),
             requested_at: rfc3339(approval.requested_ms),
             requested_by: (!approval.author.is_empty()).then(|| approval.author.to_string()),
             belongs_to: approval.owner.non_admin_name(),
@@ -77,6 +80,14 @@ impl From<&Approval> for ApprovalBody {
             can_decide: None,
         }
     }
+}
+
+/// Arguments that are nested too deeply for common parsers are shown as their JSON text.
+fn shown_arguments(json: &str) -> Box<RawValue> {
+    let is_shallow = Extent::of(json.as_bytes()).depth <= TREE_DEPTH_MAX;
+    let raw = is_shallow.then(|| RawValue::from_string(json_text::for_serde(json).into_owned()));
+    raw.and_then(Result::ok)
+        .unwrap_or_else(|| to_raw_value(json).expect("a string serializes to JSON"))
 }
 
 impl ApprovalBody {
@@ -123,7 +134,9 @@ pub struct DecisionBody {
 fn parse_outcome<'de, D: serde::Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Value>, D::Error> {
-    let raw = Box::<serde_json::value::RawValue>::deserialize(deserializer)?;
+    let raw = Box::<RawValue>::deserialize(deserializer)?;
+    bounded::check_before_parsing(raw.get(), APPROVAL_OUTCOME_BYTES_MAX)
+        .map_err(serde::de::Error::custom)?;
     json_text::parse(raw.get()).map_err(serde::de::Error::custom)
 }
 

@@ -47,7 +47,7 @@ pub use execution::{ErrorBody, ExecutionBody, GapBody, LineBody, LineLevel, Part
 pub use file::{DirectoryBody, FILE_KIND, FILE_MODE, MoveFileBody, RUN_WARNING};
 pub use hand_over::HandOverBody;
 pub use list::{CancelBody, ExecutionListBody};
-pub use names::{JsonKind, MalformedName, UniqueFiles, check_names};
+pub use names::{JsonKind, LongName, MalformedName, UniqueFiles, check_name_lengths, check_names};
 pub use new_task::NewTaskBody;
 pub use output::OutputBody;
 pub use process_list::ProcessListBody;

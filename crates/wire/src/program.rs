@@ -1,9 +1,10 @@
 //! JSON types for durable programs: their steps and what they are waiting for.
 
+use common::util::string_or_object::StringOrObject;
 use egress::CallRecord;
 use runs::run::program::CommittedStep;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use tasks::{ClaimState, Progress, QuestionId, WaitingClientCall};
 use utoipa::ToSchema;
@@ -201,11 +202,8 @@ impl From<Vec<CommittedStep>> for StepListBody {
 }
 
 /// The source of a fork: a session name, or `{"task": …, "step": …}`.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema, ToSchema)]
-#[serde(
-    untagged,
-    expecting = "expected a session name, or an object with `task` and `step`"
-)]
+#[derive(Clone, Debug, Serialize, JsonSchema, ToSchema)]
+#[serde(untagged)]
 pub enum ForkedFrom {
     /// Session name.
     Session(String),
@@ -216,6 +214,21 @@ pub enum ForkedFrom {
         /// The step number.
         step: u64,
     },
+}
+
+impl<'de> Deserialize<'de> for ForkedFrom {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        struct Step {
+            task: String,
+            step: u64,
+        }
+        let message = "expected a session name, or an object with `task` and `step`";
+        Ok(match StringOrObject::read(deserializer, message)? {
+            StringOrObject::String(name) => Self::Session(name),
+            StringOrObject::Object(Step { task, step }) => Self::Step { task, step },
+        })
+    }
 }
 
 /// What to do when `cron` fires while the previous task is unfinished.

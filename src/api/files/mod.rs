@@ -4,7 +4,6 @@ mod conditions;
 mod range;
 mod tree;
 
-use axum::Json;
 use axum::body::{Body, HttpBody as _};
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
@@ -30,6 +29,7 @@ use super::exec::merge_idempotency_key;
 use super::inspection::point_at;
 use super::openapi::problems;
 use super::{Problem, input};
+use crate::api::reply::Json;
 
 problems! {
     ReadProblems: InvalidRequest SessionsOff SessionNotFound FileNotFound FileConflict FileChanged RangeNotSatisfiable

@@ -14,13 +14,13 @@ mod pane;
 mod tools;
 mod upload;
 
+use axum::Router;
 use axum::extract::{FromRequestParts, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::middleware::map_response;
 use axum::response::Response;
 use axum::routing::{any, get};
-use axum::{Json, Router};
 use common::audit::AuditNote;
 use common::caller::Caller;
 use common::error_code::ErrorCode;
@@ -30,6 +30,7 @@ use service::Services;
 use service::chats::{self, Chat, ChatId};
 
 use super::Problem;
+use crate::api::reply::Json;
 
 const PREFIX: &str = "/open-webui";
 const DOCUMENT_PATH: &str = "/open-webui/openapi.json";

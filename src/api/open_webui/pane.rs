@@ -1,11 +1,11 @@
 //! The routes of Open WebUI's file pane, which also serve attachments and the files in messages.
 
+use axum::Router;
 use axum::body::Body;
-use axum::extract::{Path, State};
+use axum::extract::Path;
 use axum::http::{HeaderMap, Uri, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{delete, get, post};
-use axum::{Json, Router};
 use common::util::media_type;
 use runs::workspace::FilePath;
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,7 @@ use super::tools::{PathArgument, contents_response, read_arguments};
 use super::upload::UploadedFile;
 use super::{RequestedChat, SESSION_HEADER, context_of, parse_path};
 use crate::api::input::{self, JsonBody};
+use crate::api::reply::Json;
 use crate::api::{Problem, content_type};
 
 const SEARCH_RESULTS: usize = 20;
@@ -71,6 +72,18 @@ impl From<FoundFile> for EntryBody {
     }
 }
 
+#[derive(Serialize)]
+struct ListBody {
+    dir: String,
+    writable: bool,
+    entries: Vec<EntryBody>,
+}
+
+#[derive(Serialize)]
+struct SearchBody {
+    results: Vec<EntryBody>,
+}
+
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct DirectoryQuery {
@@ -100,16 +113,17 @@ async fn root(_chat: RequestedChat) -> Json<Value> {
     Json(json!({"cwd": root, "home": root, "root": {"path": root, "label": "workspace"}}))
 }
 
-async fn list(RequestedChat(chat): RequestedChat, uri: Uri) -> Result<Json<Value>, Problem> {
+async fn list(RequestedChat(chat): RequestedChat, uri: Uri) -> Result<Json<ListBody>, Problem> {
     let directory = parse_path(&input::query::<DirectoryQuery>(&uri)?.directory)?;
     let entries = entry_bodies(chat.list(&directory).await?);
-    let directory = shown_path(&directory);
-    Ok(Json(
-        json!({"dir": directory, "writable": true, "entries": entries}),
-    ))
+    Ok(Json(ListBody {
+        dir: shown_path(&directory),
+        writable: true,
+        entries,
+    }))
 }
 
-async fn search(RequestedChat(chat): RequestedChat, uri: Uri) -> Result<Json<Value>, Problem> {
+async fn search(RequestedChat(chat): RequestedChat, uri: Uri) -> Result<Json<SearchBody>, Problem> {
     let query: SearchQuery = input::query(&uri)?;
     let search = FileSearch {
         text: query.query,
@@ -122,7 +136,9 @@ async fn search(RequestedChat(chat): RequestedChat, uri: Uri) -> Result<Json<Val
         results_max: query.limit.unwrap_or(SEARCH_RESULTS),
     };
     let found = chat.search(&parse_path(&query.path)?, search).await?;
-    Ok(Json(json!({"results": entry_bodies(found)})))
+    Ok(Json(SearchBody {
+        results: entry_bodies(found),
+    }))
 }
 
 fn entry_bodies(files: Vec<FoundFile>) -> Vec<EntryBody> {
@@ -155,7 +171,6 @@ async fn download(chat: &Chat, path: &str) -> Result<Response, Problem> {
 }
 
 async fn upload(
-    State(state): State<Services>,
     RequestedChat(chat): RequestedChat,
     headers: HeaderMap,
     uri: Uri,
@@ -169,7 +184,7 @@ async fn upload(
         ));
     }
     let directory = parse_path(&input::query::<DirectoryQuery>(&uri)?.directory)?;
-    let file = UploadedFile::open(&headers, body, state.config.http.body_bytes_max).await?;
+    let file = UploadedFile::open(&headers, body).await?;
     let path = parse_path(&format!("{}/{}", shown_path(&directory), file.name))?;
     let bytes = if file.is_from_editor {
         chat.save_text(path.clone(), file.contents).await?

@@ -3,7 +3,7 @@
 use axum::http::{Uri, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
-use axum::{Extension, Json, Router};
+use axum::{Extension, Router};
 use bytes::Bytes;
 use common::audit::AuditNote;
 use common::hint::Reader;
@@ -18,6 +18,7 @@ use service::chats::{Chat, Contents, LineRange, shown_path};
 use super::{RequestedChat, parse_path};
 use crate::api::Problem;
 use crate::api::input::{self, JsonBody};
+use crate::api::reply::Json;
 
 pub(super) fn router() -> Router<Services> {
     Router::new()

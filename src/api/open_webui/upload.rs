@@ -18,6 +18,8 @@ use crate::api::parts::malformed;
 const ONE_FILE: &str = "it must have exactly one part, a file named `file`";
 /// The files that browsers label `text/plain`.
 const PLAIN_TEXT_ENDINGS: [&str; 3] = [".txt", ".text", ".log"];
+/// About the most that the parser may buffer. It searches all of that again after each chunk of a part's headers.
+const BUFFERED_BYTES_MAX: usize = 1 << 20;
 
 pub(super) struct UploadedFile {
     /// The file's name, without directories.
@@ -29,17 +31,13 @@ pub(super) struct UploadedFile {
 }
 
 impl UploadedFile {
-    /// Reads the form up to the file's contents. The parser buffers at most about `buffer_bytes_max` bytes.
-    pub async fn open(
-        headers: &HeaderMap,
-        body: Body,
-        buffer_bytes_max: usize,
-    ) -> Result<Self, Problem> {
+    /// Reads the form up to the file's contents.
+    pub async fn open(headers: &HeaderMap, body: Body) -> Result<Self, Problem> {
         let kind = headers.get(header::CONTENT_TYPE);
         let kind = kind.and_then(|kind| kind.to_str().ok());
         let boundary = multer::parse_boundary(kind.unwrap_or_default()).map_err(malformed)?;
         let buffered_bytes = Arc::new(AtomicUsize::new(0));
-        let chunks = bounded(body, Arc::clone(&buffered_bytes), buffer_bytes_max);
+        let chunks = bounded(body, Arc::clone(&buffered_bytes));
         let mut form = Multipart::new(chunks, boundary);
         let part = form.next_field().await.map_err(malformed)?;
         let part = part.ok_or_else(|| malformed(ONE_FILE))?;
@@ -67,17 +65,13 @@ impl UploadedFile {
 ///
 /// The pause must follow the chunk: the parser rejects a form whose first boundary arrives together with its end,
 /// after it has already searched once.
-fn bounded(
-    body: Body,
-    buffered_bytes: Arc<AtomicUsize>,
-    bytes_max: usize,
-) -> BoxStream<'static, io::Result<Bytes>> {
+fn bounded(body: Body, buffered_bytes: Arc<AtomicUsize>) -> BoxStream<'static, io::Result<Bytes>> {
     let chunks = body.into_data_stream().map_err(io::Error::other);
     let counted = chunks.map(move |chunk| {
         let chunk = chunk?;
-        if buffered_bytes.fetch_add(chunk.len(), Ordering::Relaxed) > bytes_max {
+        if buffered_bytes.fetch_add(chunk.len(), Ordering::Relaxed) > BUFFERED_BYTES_MAX {
             return Err(io::Error::other(format!(
-                "the form has more than {bytes_max} bytes outside its file"
+                "the form has more than {BUFFERED_BYTES_MAX} bytes outside its file"
             )));
         }
         Ok(chunk)

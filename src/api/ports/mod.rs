@@ -2,11 +2,11 @@
 
 mod socket;
 
+use axum::Extension;
 use axum::body::Body;
 use axum::extract::{Path, Request, State};
 use axum::http::{HeaderName, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse as _, Response};
-use axum::{Extension, Json};
 use common::audit::AuditNote;
 use common::caller::Caller;
 use hyper::upgrade::OnUpgrade;
@@ -23,6 +23,7 @@ use self::socket::Interruption;
 pub(crate) use self::socket::{Aborted, PortSocket};
 use super::openapi::problems;
 use super::{Problem, input};
+use crate::api::reply::Json;
 
 problems! {
     ProcessProblems: InvalidRequest SessionsOff SessionNotFound NodeUnreachable NotMember NoLeader Lagging;

@@ -56,6 +56,29 @@ impl Extent {
     }
 }
 
+/// A JSON value is larger than its limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the value is {bytes} bytes; the limit is {bytes_max}")]
+pub struct TooLarge {
+    bytes: usize,
+    bytes_max: usize,
+}
+
+/// Refuses JSON that is sure to exceed `bytes_max` after it has been parsed and written again. What remains is small
+/// enough for a tree, whose exact size the caller can then check.
+///
+/// # Errors
+/// The JSON has too many values or bytes.
+pub fn check_before_parsing(json: &str, bytes_max: usize) -> Result<(), TooLarge> {
+    // A value takes at least a digit and a comma, and an escape such as `\u0041` shrinks to a sixth.
+    let extent = Extent::of(json.as_bytes());
+    if extent.values > bytes_max / 2 || extent.compact_bytes / 6 > bytes_max {
+        let bytes = extent.compact_bytes;
+        return Err(TooLarge { bytes, bytes_max });
+    }
+    Ok(())
+}
+
 /// A list that stops reading after `MAX` items.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct List<T, const MAX: usize>(pub Vec<T>);
@@ -147,6 +170,18 @@ mod tests {
                 assert!(Extent::of(&json.as_bytes()[..end]).compact_bytes <= end);
             }
         }
+    }
+
+    #[test]
+    fn only_json_that_cannot_fit_is_refused_before_parsing() {
+        for fitting in [
+            "[0,  0,  0, 0]",
+            r#""\u0041\u0041\u0041\u0041\u0041\u0041\u0041""#,
+        ] {
+            assert_eq!(check_before_parsing(fitting, 9), Ok(()), "{fitting}");
+        }
+        assert!(check_before_parsing("[0,0,0,0,0]", 9).is_err());
+        assert!(check_before_parsing(&"1".repeat(60), 9).is_err());
     }
 
     #[test]

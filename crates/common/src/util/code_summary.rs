@@ -14,8 +14,9 @@ pub fn summary(code: &str) -> String {
         .find(|line| is_meaningful_line(line, &mut in_comment));
     let line = telling.or_else(|| code.lines().find(|line| !line.trim().is_empty()));
     let words = line.unwrap_or_default().split_whitespace();
-    let line = words.collect::<Vec<_>>().join(" ");
-    let mut shown: Vec<char> = line.chars().filter(|it| !it.is_control()).collect();
+    let spaced = words.flat_map(|word| std::iter::once(' ').chain(word.chars()));
+    let visible = spaced.skip(1).filter(|character| !character.is_control());
+    let mut shown: Vec<char> = visible.take(CHARACTERS_MAX + 1).collect();
     if shown.len() > CHARACTERS_MAX {
         shown.truncate(CHARACTERS_MAX - 1);
         shown.push('…');

@@ -18,5 +18,6 @@ pub mod record_file;
 pub mod repeated_fields;
 pub mod reserved_key;
 pub mod shorten;
+pub mod string_or_object;
 pub mod text;
 pub mod wildcard;

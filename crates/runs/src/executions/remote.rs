@@ -12,9 +12,10 @@ use cluster::proto::{
     AnswerCall, CancelExecution, ExecuteInSession, FollowRequest, ForwardRequest, GetExecution,
     GetOutput, ListExecutions, Ping, RunOffer,
 };
-use common::caller::Caller;
+use common::caller::{Caller, Owner};
 use common::error_code::ErrorCode;
 use common::forwarding::{CODE, ERRNO, MESSAGE_BYTES_MAX};
+use common::offload::{self, encode_json, parse_json};
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use serde::Serialize;
@@ -105,18 +106,29 @@ impl Remote {
         wait: Option<Duration>,
         route: bool,
     ) -> Result<Execution, Error> {
+        let owner = &request.owner;
+        let encoded = encode_json(owner, RequestWire::new(request.clone(), routing));
         let run = ExecuteInSession {
-            request_json: json(&RequestWire::new(request.clone(), routing)),
+            request_json: encoded.await,
             wait_ms: wait.map_or(0, ms),
             route,
         };
-        let forwarded: ForwardedRun = match wait {
-            None => self.call_with_effects(Call::Execute(run), RUN_MAX).await?,
-            Some(wait) => {
-                self.call_with_effects(Call::Submit(run), ANSWER_MAX + wait)
-                    .await?
-            }
+        let is_large = run.request_json.len() > offload::INLINE_BYTES_MAX;
+        let (call, time_limit) = match wait {
+            None => (Call::Execute(run), RUN_MAX),
+            Some(wait) => (Call::Submit(run), ANSWER_MAX + wait),
         };
+        let mut call = Request::new(ForwardRequest {
+            execution_id: String::new(),
+            call: Some(call),
+        });
+        call.set_timeout(time_limit);
+        if is_large {
+            // The other node must know whose share of its threads to use before it parses the request.
+            let caller = Caller::on_behalf_of(request.principal.clone(), owner.clone(), "");
+            caller.write_peer_headers(call.metadata_mut().as_mut());
+        }
+        let forwarded: ForwardedRun = self.call_with_effects(owner, call).await?;
         Ok(Execution {
             is_replayed: forwarded.replayed,
             ..forwarded.execution
@@ -124,18 +136,13 @@ impl Remote {
     }
 
     /// Makes a call that has side effects. If no answer arrives, the outcome is unknown.
-    async fn call_with_effects<T: DeserializeOwned>(
+    async fn call_with_effects<T: DeserializeOwned + Send + 'static>(
         &mut self,
-        call: Call,
-        wait: Duration,
+        owner: &Owner,
+        mut request: Request<ForwardRequest>,
     ) -> Result<T, Error> {
         let node = self.node.clone();
         let node = || node.clone();
-        let mut request = Request::new(ForwardRequest {
-            execution_id: String::new(),
-            call: Some(call),
-        });
-        request.set_timeout(wait);
         Caller::propagate_context(request.metadata_mut().as_mut());
         let reply = self.client.call(request).await;
         let reply = reply.map_err(|status| match service_error(&status) {
@@ -145,10 +152,12 @@ impl Remote {
                 Error::BrokeOff { node: node() }
             }
         })?;
-        serde_json::from_slice(&reply.into_inner().json).map_err(|error| {
-            tracing::warn!(node = node(), %error, "failed to parse another node's reply");
-            Error::BrokeOff { node: node() }
-        })
+        parse_json(owner, reply.into_inner().json)
+            .await
+            .map_err(|error| {
+                tracing::warn!(node = node(), %error, "failed to parse another node's reply");
+                Error::BrokeOff { node: node() }
+            })
     }
 
     pub async fn get(
@@ -244,12 +253,13 @@ impl Remote {
             return Err(Error::Unreachable { node });
         };
         let items = opened.map_err(|status| query_error(&node, Some(id), &status))?;
-        let events = items.into_inner().map(move |item| {
-            item.map_err(|status| {
+        let owner = caller.owner.clone();
+        let events = items.into_inner().then(move |item| {
+            let item = item.map_err(|status| {
                 tracing::debug!(node, %status, "lost the event stream of a remote execution");
-            })
-            .ok()
-            .and_then(|item| serde_json::from_slice::<T>(&item.event_json).ok())
+            });
+            let owner = owner.clone();
+            async move { parse_json::<T>(&owner, item.ok()?.event_json).await.ok() }
         });
         let events = events
             .take_while(|event| ready(event.is_some()))
@@ -257,7 +267,7 @@ impl Remote {
         Ok(events.boxed())
     }
 
-    async fn call<T: DeserializeOwned>(
+    async fn call<T: DeserializeOwned + Send + 'static>(
         mut self,
         caller: &Caller,
         id: Option<&ExecutionId>,
@@ -273,10 +283,12 @@ impl Remote {
         caller.write_peer_headers(request.metadata_mut().as_mut());
         let reply = self.client.call(request).await;
         let reply = reply.map_err(|status| query_error(&node, id, &status))?;
-        serde_json::from_slice(&reply.into_inner().json).map_err(|error| {
-            tracing::warn!(node, %error, "failed to parse another node's reply");
-            Error::Unreachable { node }
-        })
+        parse_json(&caller.owner, reply.into_inner().json)
+            .await
+            .map_err(|error| {
+                tracing::warn!(node, %error, "failed to parse another node's reply");
+                Error::Unreachable { node }
+            })
     }
 }
 

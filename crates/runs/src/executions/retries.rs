@@ -110,7 +110,7 @@ impl Executions {
             return Ok(None);
         }
         let id = marker.execution;
-        let is_same_request = marker.request_digest == request_digest(request);
+        let is_same_request = marker.request_digest == request.derive(request_digest).await;
         let wait = if is_same_request {
             wait
         } else {

@@ -53,6 +53,25 @@ struct Reservation {
     first_wait: FirstWait,
 }
 
+/// What a run needs from reading its whole request.
+struct Derived {
+    /// Set if the request has an idempotency key.
+    digest: Option<Digest>,
+    input_json: Option<String>,
+}
+
+impl Derived {
+    fn of(request: &ExecutionRequest) -> Self {
+        let has_key = request.idempotency_key.is_some();
+        let is_python = request.language == Language::Python;
+        let input = request.input.as_ref();
+        Self {
+            digest: has_key.then(|| key::request_digest(request)),
+            input_json: input.map(|input| json_for_code(input.get(), is_python)),
+        }
+    }
+}
+
 impl Runs {
     /// Starts an execution and returns its state after at most `wait`, or its final state if `wait` is `None`. `lock`
     /// is the queue position for the session lock, if the execution runs in a session or heap.
@@ -84,11 +103,19 @@ impl Runs {
         expected: Option<ExpectedRun>,
         wait: Option<Duration>,
     ) -> Result<Execution, Error> {
+        let derived = request.derive(Derived::of).await;
         let retention = match wait {
             None => Retention::Answered,
             Some(_) => Retention::Awaited,
         };
-        let (record, drive) = self.accept(template, request, routing, lock, expected, retention)?;
+        let (record, drive) = self.accept(
+            template,
+            (request, derived),
+            routing,
+            lock,
+            expected,
+            retention,
+        )?;
         let is_known = drive.is_none();
         match drive {
             // Poll inline, so that no other tokio task has to be woken before the reply is sent.
@@ -121,7 +148,7 @@ impl Runs {
     fn accept(
         &self,
         template: Option<TemplateStart>,
-        request: ExecutionRequest,
+        (request, derived): (ExecutionRequest, Derived),
         routing: RoutingState,
         lock: Option<SessionLock>,
         expected: Option<ExpectedRun>,
@@ -164,12 +191,11 @@ impl Runs {
             limits,
             journal: journal.transpose()?,
         })?;
-        let key = match &request.idempotency_key {
-            Some(key) => Some(key::of(
-                key,
-                lock.as_ref().map(SessionLock::scope),
-                &request,
-            )?),
+        let key = match request.idempotency_key.as_ref().zip(derived.digest) {
+            Some((key, digest)) => {
+                let scope = lock.as_ref().map(SessionLock::scope);
+                Some((key::of(key, scope, &request)?, digest))
+            }
             None => None,
         };
         let keyed = key
@@ -219,7 +245,7 @@ impl Runs {
             guard,
             admitted.first_wait,
             template,
-            request,
+            (request, derived),
             routing,
             keyed,
         );
@@ -228,10 +254,7 @@ impl Runs {
 
     /// Reserves memory for a request while it waits or runs: what its front end holds already, and the rest.
     pub(crate) fn hold_request(&self, request: &ExecutionRequest) -> Result<[Hold; 2], Error> {
-        let input_bytes = request.input.as_ref().map_or(0, |input| input.get().len());
-        let files_bytes = request.files.as_ref().map_or(0, |files| files.bytes());
-        let script_bytes = request.script.as_ref().map_or(0, |script| script.bytes());
-        let bytes = request.code.len() + input_bytes + files_bytes + script_bytes;
+        let bytes = request.bytes();
         let (budget, owner) = (self.inner.memory.in_flight(), &request.owner);
         let shared = request.request_bytes.upgrade();
         let rest = match shared.bytes() {
@@ -290,7 +313,7 @@ impl Runs {
         guard: FinishGuard,
         first_wait: FirstWait,
         template: Option<TemplateStart>,
-        request: ExecutionRequest,
+        (request, derived): (ExecutionRequest, Derived),
         routing: RoutingState,
         keyed: Option<(String, Digest)>,
     ) -> ExecutionFuture {
@@ -309,9 +332,7 @@ impl Runs {
         let run = RunRequest {
             code: request.code,
             language: request.language,
-            input_json: request
-                .input
-                .map(|input| json_for_code(input.get(), limits.language == Language::Python)),
+            input_json: derived.input_json,
             limits: limits.run,
             reproducible: None,
             ask: RunAction::Run,

@@ -54,19 +54,19 @@ pub fn is_idempotency_key(key: &str) -> bool {
     (1..=KEY_BYTES_MAX).contains(&key.len()) && !key.contains(char::is_control)
 }
 
-/// Validates and scopes a key, and computes the digest of its request.
+/// Validates and scopes a key.
 pub(super) fn of(
     key: &str,
     scope: Option<Scope>,
     request: &ExecutionRequest,
-) -> Result<(Key, Digest), Error> {
+) -> Result<Key, Error> {
     if !is_idempotency_key(key) {
         return Err(Error::IdempotencyKeyLength {
             bytes: key.len(),
             bytes_max: KEY_BYTES_MAX,
         });
     }
-    Ok((Key::new(key, scope, request), request_digest(request)))
+    Ok(Key::new(key, scope, request))
 }
 
 /// Hashes everything that the run depends on.
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn digests_are_stable() {
         let digests = golden_requests::all::<ExecutionRequest>()
-            .map(|request| hex::encode(&of("k", None, &request).unwrap().1));
+            .map(|request| hex::encode(&request_digest(&request)));
         assert_eq!(
             digests,
             [
@@ -208,12 +208,9 @@ mod tests {
                 ..plain.clone()
             },
         ];
-        let digests: HashSet<_> = requests
-            .iter()
-            .map(|request| of("k", None, request).expect("a valid key").1)
-            .collect();
+        let digests: HashSet<_> = requests.iter().map(request_digest).collect();
         assert_eq!(digests.len(), requests.len());
-        assert_eq!(of("k", None, &plain), of("k", None, &plain));
+        assert_eq!(request_digest(&plain), request_digest(&plain.clone()));
     }
 
     #[test]

@@ -59,7 +59,8 @@ impl Marker {
         let Some(name) = reusable_name(request) else {
             return Ok(None);
         };
-        Self::find_in(cluster, key, &alias_scope(name, &request_digest(request))).await
+        let digest = request.derive(request_digest).await;
+        Self::find_in(cluster, key, &alias_scope(name, &digest)).await
     }
 
     async fn find_in(

@@ -6,6 +6,7 @@ use common::byte_budget::HoldRef;
 use common::caller::{Caller, Owner, Principal, Role};
 use common::config::ClientAccess;
 pub use common::config::{LimitOverrides, RunOptions};
+use common::offload;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -104,6 +105,25 @@ impl ExecutionRequest {
             program: None,
             task: None,
         }
+    }
+
+    /// Approximate size in memory.
+    pub fn bytes(&self) -> usize {
+        let input_bytes = self.input.as_ref().map_or(0, |input| input.get().len());
+        let files_bytes = self.files.as_ref().map_or(0, |files| files.bytes());
+        let script_bytes = self.script.as_ref().map_or(0, |script| script.bytes());
+        self.code.len() + input_bytes + files_bytes + script_bytes
+    }
+
+    /// Runs work that reads the whole request, on another thread if the request is large.
+    pub(crate) async fn derive<T: Send + 'static>(&self, work: fn(&Self) -> T) -> T {
+        let bytes = self.bytes();
+        if bytes <= offload::INLINE_BYTES_MAX {
+            return work(self);
+        }
+        // The copy shares the input and the files.
+        let copy = Box::new(self.clone());
+        offload::run(&self.owner, bytes, move || work(&copy)).await
     }
 
     /// The parts of this request that determine its template.

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use base64::Engine as _;
+use base64::display::Base64Display;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use common::util::media_type;
+use common::util::string_or_object::StringOrObject;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
@@ -187,11 +189,8 @@ impl RunAttachments {
 }
 
 /// The contents of a file: a string, or `{"base64": …}`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ToSchema)]
-#[serde(
-    untagged,
-    expecting = "file contents must be a string, or an object with the bytes in `base64`"
-)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema, ToSchema)]
+#[serde(untagged)]
 pub enum FileContents {
     /// UTF-8 text.
     Text(String),
@@ -211,6 +210,20 @@ impl FileContents {
             Self::Text(text) => text.as_bytes(),
             Self::Bytes { base64 } => &base64.0,
         }
+    }
+}
+
+impl<'de> Deserialize<'de> for FileContents {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        struct Encoded {
+            base64: Base64,
+        }
+        let message = "file contents must be a string, or an object with the bytes in `base64`";
+        Ok(match StringOrObject::read(deserializer, message)? {
+            StringOrObject::String(text) => Self::Text(text),
+            StringOrObject::Object(Encoded { base64 }) => Self::Bytes { base64 },
+        })
     }
 }
 
@@ -256,7 +269,7 @@ impl Base64 {
 
 impl Serialize for Base64 {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&self.text())
+        serializer.collect_str(&Base64Display::new(&self.0, &BASE64_STANDARD))
     }
 }
 

@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Conditions, FileContents, FileInputs, FilePath};
 
+/// What a path takes in maps and in the changes for the worker, even if its file is empty.
+const PATH_OVERHEAD_BYTES: usize = 256;
+
 /// The file-related part of an execution request.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -31,9 +34,12 @@ pub struct RunFileRequest {
 impl RunFileRequest {
     /// Approximate size in memory.
     pub fn bytes(&self) -> usize {
-        self.inline
-            .values()
-            .map(|contents| contents.as_bytes().len())
+        let files = self.inline.iter();
+        let files = files.map(|(path, contents)| path.as_str().len() + contents.as_bytes().len());
+        let returned = self.returned.iter().map(|path| path.as_str().len());
+        files
+            .chain(returned)
+            .map(|bytes| bytes + PATH_OVERHEAD_BYTES)
             .sum()
     }
 

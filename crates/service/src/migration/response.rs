@@ -2,12 +2,16 @@
 
 use std::sync::Arc;
 
+use common::util::bounded::Extent;
 use common::util::raw_json;
 use runs::run::{Status, StoredReply};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
+
+/// Larger results must be equal as text, because their trees would take too much memory.
+const COMPARED_VALUES_MAX: usize = 100_000;
 
 /// The parts of a run's response that a replay must reproduce. Values that differ on every run are excluded.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
@@ -50,7 +54,10 @@ impl RunResponse {
         // Engines differ in which values have a JSON form.
         let jsons = self.result.as_deref().zip(replay.result.as_deref());
         let same_json = jsons.is_none_or(|(was, is)| {
-            let parse = |json: &RawValue| serde_json::from_str::<Value>(json.get()).ok();
+            let parse = |json: &RawValue| {
+                let is_small = Extent::of(json.get().as_bytes()).values <= COMPARED_VALUES_MAX;
+                is_small.then(|| serde_json::from_str::<Value>(json.get()).ok())?
+            };
             let parsed = || parse(was).zip(parse(is));
             was.get() == is.get() || parsed().is_some_and(|(was, is)| is_same_data(&was, &is))
         });

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use process_image::capture::CatchUp;
+use process_image::capture::{CachedPages, CatchUp};
 use process_image::{Delta, StateId};
 
 use super::process_group::GroupGuard;
@@ -28,6 +28,8 @@ pub struct Successor {
     /// The process's own group, if it was forked from a shared process.
     pub group: Option<GroupGuard>,
     pub parked: Arc<SessionProcess>,
+    /// The process's known pages, which a spare or an outdated parent needs even if the cache evicts them meanwhile.
+    pub known: Arc<CachedPages>,
     /// The pages that turn the previous process into a spare, if it can be one.
     pub catch_up: Option<CatchUp>,
     /// Whether the process can run the next slice of a durable program itself.
@@ -95,14 +97,14 @@ impl Attempt<'_> {
         let before = std::mem::replace(&mut session.parked, successor.parked);
         session.next = session.undecided.take();
         let continued = match is_step && successor.can_continue {
-            true => session.continue_in_place(before),
+            true => session.continue_in_place(before, &successor.known),
             false => Err(before),
         };
         if let Some(group) = successor.group {
             group.keep();
             session.shared_forks = None;
         } else if let Err(before) = continued {
-            session.reuse_or_retire(before, successor.catch_up);
+            session.reuse_or_retire(before, successor.catch_up, successor.known);
         }
         session.state = state;
         session.has_collection_failed &= successor.due_collection.is_some();

@@ -10,6 +10,7 @@ use process_image::machine::HAS_COHERENT_INSTRUCTION_CACHE;
 use process_image::{Delta, DeltaLimits, MappingError, MappingTable, Shadow, StateId, TableError};
 
 use super::commit_refusal::CommitRefusal;
+use super::known_pages::KnownPages;
 use super::probe::ProcessProbe;
 use super::{ReadyProcess, SessionProcess, StateLimits, Successor, process_group};
 use crate::engine::Engine;
@@ -46,7 +47,8 @@ pub fn successor(
         .memory
         .scan_backed(&parent.backing, &table, present_max, deadline);
     let (scan, backing) = scan.map_err(CommitRefusal::scan)?;
-    let before = parent.as_parent(state);
+    let known_before = parent.known.get();
+    let before = parent.as_parent(state, &known_before);
     let after = Child {
         memory: &ready.memory,
         table: &table,
@@ -123,6 +125,7 @@ pub fn successor(
         && line.get().can_resume()
         && encoded.known.count() == scan.unshared.count()
         && backing.mapped.is_empty();
+    let known = Arc::new(encoded.known);
     Ok(Successor {
         group: None,
         parked: Arc::new(SessionProcess {
@@ -132,7 +135,7 @@ pub fn successor(
             present,
             as_base,
             backing,
-            known: encoded.known,
+            known: KnownPages::new(&known),
             likely: if parent.changed.is_empty() {
                 encoded.changed.clone()
             } else {
@@ -142,6 +145,7 @@ pub fn successor(
             page_table_bytes: OnceLock::new(),
             is_outdated: false,
         }),
+        known,
         catch_up,
         can_continue,
         due_collection: None,

@@ -7,13 +7,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use base::erased::spawn_blocking;
-use process_image::capture::CachedPages;
 use process_image::entry_plan::{InitialMemory, OverlayPlan, plan};
 use process_image::fold::Overlay;
 use process_image::layout::PAGE;
 use process_image::{Backing, Extents, ImageHeader, PageSet, ProcessMemory, Shadow};
 use worker_protocol::{Step, from_worker};
 
+use super::known_pages::KnownPages;
 use super::{HeapFile, Origin, SessionError, SessionProcess, process_group};
 use crate::engine::Engine;
 use crate::handle::Workers;
@@ -91,7 +91,7 @@ pub async fn open(
             present: header.present().clone(),
             as_base,
             backing,
-            known: CachedPages::default(),
+            known: KnownPages::default(),
             changed: PageSet::new(),
             likely: PageSet::new(),
             page_table_bytes: OnceLock::new(),

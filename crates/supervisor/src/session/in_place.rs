@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use base::erased;
+use process_image::capture::CachedPages;
 
 use super::prefork::ReadyProcess;
 use super::{Session, SessionProcess};
@@ -17,6 +18,7 @@ impl Session {
     pub(super) fn continue_in_place(
         &mut self,
         before: Arc<SessionProcess>,
+        known: &Arc<CachedPages>,
     ) -> Result<(), Arc<SessionProcess>> {
         let bytes_max = self.limits.page_table_bytes_max;
         let current = Arc::get_mut(&mut self.parked);
@@ -26,6 +28,7 @@ impl Session {
         };
         let before = Arc::try_unwrap(before)?;
         current.is_outdated = true;
+        current.known.pin(Arc::clone(known));
         let line = std::mem::replace(&mut current.line, before.line);
         let memory = std::mem::replace(&mut current.memory, before.memory);
         let pages_apart = current.known.count();

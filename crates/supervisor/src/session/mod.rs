@@ -6,6 +6,7 @@
 //! node reads from outside while both processes are parked.
 //!
 //! * `entry`: loads an image into a process; `session_process`: a parked process; `heap_file`: the file it maps.
+//! * `known_pages`: the copies of recently changed pages, which speed up the next capture.
 //! * `single_run`: takes one fork through a run; `attempt`: a run that is not committed yet.
 //! * `next_process`: chooses the process for the next run; `prefork`: a fork that is made for it in advance.
 //! * `spare`: reuses the previous process after a small run, in place of that fork.
@@ -27,6 +28,7 @@ mod footprint;
 mod heap_file;
 mod idle_collection;
 mod in_place;
+mod known_pages;
 mod limits;
 mod next_process;
 mod page_overhead;

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use process_image::PageSet;
-use process_image::capture::CatchUp;
+use process_image::capture::{CachedPages, CatchUp};
 
 use super::attempt::Successor;
 use super::prefork::{self, PreforkTask, ReadyProcess};
@@ -71,6 +71,7 @@ impl Session {
         &mut self,
         before: Arc<SessionProcess>,
         catch_up: Option<CatchUp>,
+        known: Arc<CachedPages>,
     ) {
         let Some(catch_up) = catch_up else {
             self.teardown = Some(DelayedTeardown::new(before));
@@ -82,7 +83,12 @@ impl Session {
         };
         let (after, supply) = (self.parked.clone(), self.workers.supply().clone());
         let bytes_max = self.limits.page_table_bytes_max;
-        self.next = Some(spare::prepare((before, catch_up), after, supply, bytes_max));
+        self.next = Some(spare::prepare(
+            (before, catch_up),
+            (after, known),
+            supply,
+            bytes_max,
+        ));
     }
 
     fn fork_ahead(&self, parked: &Arc<SessionProcess>, likely: &PageSet) -> PreforkTask {

@@ -52,8 +52,9 @@ impl StateSource {
             return Err(SessionError::Gone);
         }
         blocking(move || {
+            let known = self.process.known.get();
             let (process, base) = (
-                self.process.as_parent(state),
+                self.process.as_parent(state, &known),
                 (self.engine.base().engine(), omitted),
             );
             let folded =

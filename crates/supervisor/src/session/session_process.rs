@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use process_image::capture::{CachedPages, Parent};
 use process_image::{Backing, MappingTable, PageSet, ProcessMemory, StateId};
 
+use super::known_pages::KnownPages;
 use crate::process::guard::Guard;
 use crate::process::memory;
 use crate::process::parked::ParkedProcess;
@@ -19,7 +20,7 @@ pub struct SessionProcess {
     pub as_base: PageSet,
     pub backing: Backing,
     /// Page contents that were read when the process's run was captured.
-    pub known: CachedPages,
+    pub known: KnownPages,
     /// Pages that the last run changed.
     pub changed: PageSet,
     /// Those that the run before it changed too. The next run changes about 80% of them, and 20% of the others.
@@ -30,14 +31,14 @@ pub struct SessionProcess {
 }
 
 impl SessionProcess {
-    /// A view of the process as the parent in a capture, with the state id `state`.
-    pub fn as_parent(&self, state: StateId) -> Parent<'_> {
+    /// A view of the process as the parent in a capture, with the state id `state` and the contents of its `known` pages.
+    pub fn as_parent<'a>(&'a self, state: StateId, known: &'a CachedPages) -> Parent<'a> {
         Parent {
             state,
             memory: &self.memory,
             table: &self.table,
             present: &self.present,
-            known: &self.known,
+            known,
         }
     }
 

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 
 use base::erased;
-use process_image::capture::CatchUp;
+use process_image::capture::{CachedPages, CatchUp};
 
 use super::SessionProcess;
 use super::prefork::{self, PreforkTask, ReadyProcess};
@@ -17,13 +17,13 @@ use crate::fork_pool::ForkPool;
 /// Updates the previous process (`before`) for the next run. If that fails, forks the current one (`after`).
 pub fn prepare(
     (before, catch_up): (SessionProcess, CatchUp),
-    after: Arc<SessionProcess>,
+    (after, known): (Arc<SessionProcess>, Arc<CachedPages>),
     supply: Arc<ForkPool>,
     page_table_bytes_max: u64,
 ) -> PreforkTask {
     erased::spawn(async move {
         if after.page_table_bytes() <= page_table_bytes_max {
-            match update_spare(before, &catch_up, &after) {
+            match update_spare(before, &catch_up, &known) {
                 Ok(ready) => return Ok(ready),
                 Err(error) => {
                     tracing::debug!(%error, "failed to update the spare process, forking instead")
@@ -39,13 +39,13 @@ pub fn prepare(
 fn update_spare(
     before: SessionProcess,
     catch_up: &CatchUp,
-    after: &SessionProcess,
+    known: &CachedPages,
 ) -> io::Result<ReadyProcess> {
-    catch_up.apply(&after.known, &before.memory)?;
+    catch_up.apply(known, &before.memory)?;
     before.line.get().order_resume()?;
     Ok(ReadyProcess {
         child: before.line.try_map(|line| Ok(line.into_resumed()))?,
         memory: before.memory,
-        pages_apart: before.known.count() + after.known.count(),
+        pages_apart: before.known.count() + known.count(),
     })
 }

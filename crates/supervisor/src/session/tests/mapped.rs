@@ -64,7 +64,9 @@ async fn rule_23_mapped_file_is_immutable() {
     run_and_commit(&mut session, "var b = new Uint8Array(1 << 20).fill(1); 0").await;
     let (engine, file) = (session.engine(), Engine::heap_file().expect("open a file"));
     let folded = FoldedState::of_process(
-        session.parked.as_parent(session.state()),
+        session
+            .parked
+            .as_parent(session.state(), &session.parked.known.get()),
         (engine.id(), session.parked.as_base.clone()),
         (file.try_clone().expect("open a file"), EVERYTHING),
         Instant::now() + Duration::from_secs(60),

@@ -31,7 +31,7 @@ pub const SMALL_BYTES_MAX: usize = 256 << 10;
 /// The part of the budget that only small messages use, for one owner.
 const SMALL_CAPACITY_BYTES: usize = 4 << 20;
 /// The smallest capacity. A request of the default maximum size fits beside a few long runs.
-pub const CAPACITY_BYTES_MIN: usize = 32 << 20;
+const CAPACITY_BYTES_MIN: usize = 32 << 20;
 /// The smallest reserve for other owners: one request of the default maximum size.
 const RESERVE_BYTES_MIN: usize = 24 << 20;
 /// The longest wait for room.
@@ -118,7 +118,7 @@ impl Default for ByteBudget {
 }
 
 impl ByteBudget {
-    /// Sets what one owner can hold, to at least [`CAPACITY_BYTES_MIN`]. Existing holds stay.
+    /// Sets what one owner can hold, but never so little that a request of the maximum size fails. Existing holds stay.
     pub fn resize(&self, capacity_bytes: usize) {
         let capacity_bytes = capacity_bytes.max(CAPACITY_BYTES_MIN);
         let large = &self.0.large.bytes;
@@ -257,3 +257,6 @@ impl ByteBudget {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

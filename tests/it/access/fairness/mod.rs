@@ -4,6 +4,7 @@
 
 mod agents;
 mod disk;
+mod in_flight;
 mod node;
 mod peers;
 mod runs;
@@ -65,6 +66,11 @@ macro_rules! resources {
 }
 
 resources! {
+    in_flight::unfinished_bodies,
+    in_flight::bursts_of_large_bodies,
+    in_flight::refusals_reach_clients_that_send_first,
+    in_flight::unread_replies_of_runs,
+    in_flight::unread_downloads,
     node::imports_and_uploads,
     node::open_streams,
     node::inspections_and_diffs,

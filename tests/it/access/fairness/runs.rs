@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Rivals;
-use crate::access::AuthNode;
+use super::in_flight::start_node;
 use crate::access::person::Person;
 use crate::packages::registry::{MockResponse, Registry};
 use crate::support::wait_until;
@@ -31,7 +31,7 @@ async fn exec(person: &Person, code: &str) -> Value {
 
 pub async fn run_slots_and_request_memory() {
     // A run that may not wait keeps its slot, like one that computes.
-    let server = AuthNode::start(&["--runs-max=2", "--runs-waiting-max=0"]).await;
+    let server = start_node(64, &["--runs-max=2", "--runs-waiting-max=0"]).await;
     let greedy = server.person("greedy", &[]).await;
     let root = server.person("root", &["--role", "admin"]).await;
     let load = async || {
@@ -47,7 +47,7 @@ pub async fn run_slots_and_request_memory() {
         .succeeds(&format!("POST {first}/cancel"), Value::Null)
         .await;
     wait_until("the slot to be free", async || load().await == [1, 0]).await;
-    // Together with the running request, these use up the budget of 64 MiB.
+    // These use up the budget of 64 MiB.
     let input = "x".repeat((16 << 20) - 100);
     let body = bytes::Bytes::from(format!(r#"{{"code": "1", "input": "{input}"}}"#));
     for _ in 0..4 {
@@ -66,15 +66,13 @@ pub async fn run_slots_and_request_memory() {
         );
     }
     assert_eq!(load().await, [1, 4]);
-    let padded = format!("7 {}", "/".repeat(1000));
-    assert_eq!(
-        greedy
-            .refused("POST /api/exec", json!({"code": padded}))
-            .await
-            .1,
-        "queue_full"
-    );
-    assert_eq!(exec(&modest, &padded).await["result"], 7);
+    let padded = format!("7 {}", "/".repeat(300_000));
+    // The owner's next large request waits for memory, and never reaches the queue.
+    tokio::select! {
+        biased;
+        reply = exec(&greedy, &padded) => panic!("{reply}"),
+        reply = exec(&modest, &padded) => assert_eq!(reply["result"], 7),
+    }
     wait_until("the run to free its slot", async || load().await == [1, 4]).await;
 
     for _ in 0..2 {

@@ -1,7 +1,6 @@
 //! Derives how many concurrent runs fit in the available memory.
 
 use super::machine::{Machine, MemorySource};
-use crate::byte_budget::CAPACITY_BYTES_MIN;
 
 /// The memory that the defaults leave for everything except runs and results, in MiB. A node with sessions was
 /// measured at 202, and a run at 50 above its limit before the node stopped it.
@@ -14,13 +13,6 @@ const DEFAULT_MEMORY_MB_MIN: u64 = 96;
 const RUNS_PER_CPU_MAX: usize = 32;
 const READY_PER_CPU: usize = 4;
 const KEPT_BYTES_MAX: u64 = 256 << 20;
-/// The memory that a byte of a request takes while it is parsed and run: the body, its values and the worker's frame.
-pub const IN_FLIGHT_COPIES: u64 = 3;
-
-/// The bytes of requests and replies that one owner can have in flight on a node with `memory_bytes`.
-pub fn in_flight_bytes(memory_bytes: u64) -> u64 {
-    (memory_bytes / 32).clamp(CAPACITY_BYTES_MIN as u64, 1 << 30)
-}
 
 /// The inputs of the capacity calculation: the operator's flags and values derived from other settings.
 #[derive(Clone, Copy, Debug)]

@@ -6,6 +6,7 @@ use crate::memory_budget::{Consumer, MemoryUsage};
 
 /// Those of a node with 2 GiB, in MiB.
 const LEVELS: Levels = Levels {
+    in_flight_max: 0,
     limit: 2048,
     reserve: 170,
     headroom: 256,

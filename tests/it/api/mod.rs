@@ -8,6 +8,7 @@ mod executions;
 mod guard;
 mod idempotency;
 mod inspection;
+mod large_values;
 mod operations;
 mod output;
 mod queue;

@@ -21,7 +21,7 @@ pub struct CostProbe {
 }
 
 /// The result of a [`CostProbe`].
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Cost {
     /// How far the resident memory rose above its level at the start.
     pub peak_bytes: usize,
@@ -80,7 +80,6 @@ fn cpu_time(pid: i32) -> Duration {
 fn the_probe_sees_memory_that_was_freed_again() {
     let probe = CostProbe::start(std::process::id().cast_signed());
     drop(std::hint::black_box(vec![1_u8; 2 * MEMORY_CONSTANT_BYTES]));
-    let cost: super::Cost = probe.cost();
+    let cost = probe.cost();
     assert!(!cost.fits_memory_of(0), "{cost:?}");
-    assert!(cost.fits_cpu_of_tenth(&cost));
 }

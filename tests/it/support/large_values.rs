@@ -175,6 +175,8 @@ pub struct Place {
     after: String,
     /// What [`Shape::Entries`] repeats.
     entry: Option<Entry>,
+    /// The types that the schema accepts. It is empty if the schema accepts any.
+    types: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -194,12 +196,25 @@ impl Place {
         [self.before.as_str(), &value, &self.after].concat()
     }
 
+    /// Whether the schema accepts the type of this shape. A field that the schema lacks accepts none.
+    pub fn accepts_type_of(&self, shape: Shape) -> bool {
+        let value = self.document(shape, 10, 0);
+        let kind = match value[self.before.len()..].trim_start().as_bytes()[0] {
+            b'[' => "array",
+            b'{' => "object",
+            b'"' => "string",
+            _ => "number",
+        };
+        let is_accepted = self.types.is_empty() || self.types.iter().any(|name| name == kind);
+        is_accepted && !self.pointer.ends_with('?')
+    }
+
     fn inside(&self, name: &str, before: &str, after: &str) -> Self {
         Self {
             pointer: format!("{}/{name}", self.pointer),
             before: format!("{}{before}", self.before),
             after: format!("{after}{}", self.after),
-            entry: None,
+            ..Self::default()
         }
     }
 
@@ -253,6 +268,9 @@ impl<'a> Schemas<'a> {
     fn collect(&self, schema: &'a Value, mut place: Place, depth: usize, places: &mut Vec<Place>) {
         let mut children = Vec::new();
         for schema in self.alternatives(schema) {
+            let listed = schema["type"].as_array().into_iter().flatten();
+            let types = listed.chain([&schema["type"]]).filter_map(Value::as_str);
+            place.types.extend(types.map(str::to_owned));
             let (items, values) = (&schema["items"], &schema["additionalProperties"]);
             if items.is_object() {
                 place.entry = Some(Entry::ListItem(self.small(items).to_string()));

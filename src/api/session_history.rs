@@ -3,6 +3,7 @@
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use common::caller::Caller;
+use common::offload;
 use runs::files::{DiffRequest, PatchRequest};
 use serde::Deserialize;
 use service::Services;
@@ -86,7 +87,10 @@ pub async fn log(
     let limit = query.limit.unwrap_or(LOG_LIMIT);
     let page = sessions.log(&caller, &name, from.unwrap_or(Point::Head), limit);
     let page = page.await?;
-    Ok(Json(CommitListBody::new(page, query.pictures)?))
+    let bytes: usize = page.commits.iter().map(|commit| commit.reply.len()).sum();
+    let with_pictures = query.pictures;
+    let render = move || CommitListBody::new(page, with_pictures);
+    Ok(Json(offload::run(&caller.owner, bytes, render).await?))
 }
 
 /// Query parameters for reading a session's reflog.

@@ -93,7 +93,9 @@ impl Workspace {
         let mut delivered = RunAttachments::default();
         let mut undelivered = Vec::new();
         self.warn_of_mounts(warnings);
-        warnings.extend(add_pictures(&mut delivered, done, bytes_max));
+        let json = done.result_json.as_deref().unwrap_or_default();
+        let embedded = super::embedded_images::find(&self.owner, json).await;
+        warnings.extend(add_pictures(&mut delivered, done, &embedded, bytes_max));
         if let Some(handed) = &done.handed {
             if let Some(file) = &handed.file {
                 undelivered.extend(add_result_file(&mut delivered, file, bytes_max).err());
@@ -198,15 +200,19 @@ impl Workspace {
 }
 
 /// Adds the result's images, and returns a warning if some do not fit. The worker is not trusted to respect any limit.
-fn add_pictures(delivered: &mut RunAttachments, done: &Done, bytes_max: u64) -> Option<String> {
+fn add_pictures(
+    delivered: &mut RunAttachments,
+    done: &Done,
+    embedded: &[Vec<u8>],
+    bytes_max: u64,
+) -> Option<String> {
     let handed = done.handed.as_deref();
-    let embedded = super::embedded_images::find(done.result_json.as_deref().unwrap_or_default());
     let whole = handed.and_then(|handed| handed.picture.as_ref());
     let nested = handed
         .into_iter()
         .flat_map(|handed| &handed.nested_pictures);
     let inner = nested
-        .chain(&embedded)
+        .chain(embedded)
         .filter(|bytes| super::embedded_images::is_complete(bytes));
     let mut omitted = handed.map_or(0, |handed| u64::from(handed.omitted_pictures));
     let mut bytes_left = bytes_max;

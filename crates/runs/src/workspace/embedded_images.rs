@@ -4,19 +4,28 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use common::caller::Owner;
+use common::offload;
 use common::util::json_text;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 /// Returns the decoded data of each image item and binary resource in a result's JSON. It may not be an image.
-pub(super) fn find(json: &str) -> Vec<Vec<u8>> {
-    let mut found = Vec::new();
+pub(super) async fn find(owner: &Owner, json: &str) -> Vec<Vec<u8>> {
     // Few results have either, so a substring search avoids parsing the rest.
-    if json.contains("\"blob\"") || (json.contains("\"image") && json.contains("\"data\"")) {
-        let json = json_text::replace_lone_surrogates(json);
-        let mut reader = serde_json::Deserializer::from_str(&json);
-        if Collector(&mut found).deserialize(&mut reader).is_err() {
-            found.clear();
-        }
+    let has_image = json.contains("\"image") && json.contains("\"data\"");
+    if !has_image && !json.contains("\"blob\"") {
+        return Vec::new();
+    }
+    let json = json.to_owned();
+    offload::run(owner, json.len(), move || collect(&json)).await
+}
+
+fn collect(json: &str) -> Vec<Vec<u8>> {
+    let mut found = Vec::new();
+    let json = json_text::replace_lone_surrogates(json);
+    let mut reader = serde_json::Deserializer::from_str(&json);
+    if Collector(&mut found).deserialize(&mut reader).is_err() {
+        found.clear();
     }
     found
 }
@@ -123,6 +132,6 @@ mod tests {
         let json = r#"[null, -1, 0.5, true, "\ud800", {"data": "YQ==", "type": "image"},
             {"a": {"type": "resource", "resource": {"blob": "Yg=="}, "b": {"type": "image", "data": "eA=="}}},
             {"type": "image", "data": [{"type": "image", "data": "Yw=="}]}, {"blob": "eA=="}]"#;
-        assert_eq!(find(json), [b"a", b"b", b"c"]);
+        assert_eq!(collect(json), [b"a", b"b", b"c"]);
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::offload;
 use common::old_engine::EngineCapability;
 use sessions::Scope;
 use supervisor::Outcome;
@@ -90,7 +91,17 @@ impl FinishGuard {
             (Outcome::Done(done), CallMode::Repeated(_)) => done.read_clock_or_random,
             _ => None,
         };
-        let mut reply = outcome::reply(ended, limits, &self.inner.config);
+        let result_bytes = match &ended {
+            Outcome::Done(done) => done.result_json.as_ref().map_or(0, String::len),
+            _ => 0,
+        };
+        let mut reply = if result_bytes <= offload::INLINE_BYTES_MAX {
+            outcome::reply(ended, limits, &self.inner.config)
+        } else {
+            let (inner, limits) = (Arc::clone(&self.inner), *limits);
+            let build = Box::new(move || outcome::reply(ended, &limits, &inner.config));
+            offload::run(&workspace.owner, result_bytes, build).await
+        };
         reply.read_clock_or_random = read_clock_or_random;
         script_hints::add_tools_hint(&mut reply, self.record.context.tools);
         if self.record.context.resembles_python {

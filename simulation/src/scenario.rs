@@ -27,11 +27,11 @@ const FORMATION_MS: u64 = 4000;
 const REVISION_MS: u64 = 14_000;
 
 /// Runs all phases.
-pub fn run(world: &mut World) -> Result<(), Violated> {
+pub fn run(world: &mut World, seed: u64) -> Result<(), Violated> {
     inject_faults(world)?;
     serve_with_faulty_minority(world)?;
     recover(world)?;
-    starvation::run(world)?;
+    starvation::run(world, seed)?;
     workload::stop_clients();
     trace::note(format_args!("PHASE audit"));
     let everyone = Machines::ALL;

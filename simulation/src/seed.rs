@@ -29,7 +29,7 @@ pub fn run(seed: u64, prints_trace: bool) -> io::Result<Report> {
     trace::note(format_args!("{plan:?}"));
     let mut world = World::new(plan, rng);
     // The trace has the reason if the scenario stops early.
-    let _ = scenario::run(&mut world);
+    let _ = scenario::run(&mut world, seed);
     let report = trace::finish();
     // The nodes' destructors would need a current machine, and the process is about to exit.
     std::mem::forget(world);

@@ -67,11 +67,11 @@ impl World {
     }
 }
 
-/// In some seeds, starves nodes of a cluster that has recovered from all faults.
-pub fn run(world: &mut World) -> Result<(), Violated> {
+/// In every eighth seed, starves nodes of a cluster that has recovered from all faults.
+pub fn run(world: &mut World, seed: u64) -> Result<(), Violated> {
     // A copy of the generator leaves the choices of the later phases as they are.
     let mut rng = world.rng.clone().fork();
-    if !chance(&mut rng, 12) || world.plan.timings != RaftTimings::default() {
+    if !seed.is_multiple_of(8) || world.plan.timings != RaftTimings::default() {
         return Ok(());
     }
     world.run_for(SETTLING_MS)?;

@@ -8,3 +8,4 @@ mod power_loss;
 mod rng;
 mod state;
 mod suite;
+mod threads;

@@ -11,7 +11,7 @@ use tonic::service::Routes;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-async fn wait_until(subject: &str, holds: impl Fn() -> bool) {
+pub async fn wait_until(subject: &str, holds: impl Fn() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     let mut tick = tokio::time::interval(Duration::from_millis(20));
     while !holds() {

@@ -27,6 +27,7 @@ mod placement;
 mod recover;
 mod scaling;
 mod slow_links;
+mod starvation;
 mod tags;
 mod traces;
 pub mod wire;

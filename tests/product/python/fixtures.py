@@ -178,8 +178,9 @@ class SharedNode(PythonNode):
 class PythonCluster(Cluster):
     """Three nodes with `services_config` and without authentication. They download from `source`, and build their own template."""
 
-    def __init__(self, *flags, packages=()):
-        super().__init__(_program, "--python", "--config=../config.toml", *flags, environment={"MCP_V8_CLUSTER_SECRET": uuid.uuid4().hex})
+    def __init__(self, *flags, packages=(), **options):
+        environment = {"MCP_V8_CLUSTER_SECRET": uuid.uuid4().hex}
+        super().__init__(_program, "--python", "--config=../config.toml", *flags, environment=environment, **options)
         self.source = self.enter_context(RuntimeServer())
         (self.directory / "config.toml").write_text(python_config(packages, services_config(self.directory), self.source))
         self.clients = [Client(node.port) for node in self.nodes]

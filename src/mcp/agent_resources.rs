@@ -4,6 +4,7 @@ use agents::projects::DiffBase;
 use agents::{Agents, Error};
 use common::caller::Caller;
 use common::error_code::CallerError as _;
+use common::offload;
 use common::removed::RemovedName;
 use rmcp::ErrorData;
 use rmcp::model::{CacheScope, ReadResourceResult, ResourceContents, ResourceTemplate};
@@ -11,6 +12,7 @@ use serde_json::json;
 
 use super::error::error_data;
 use super::file_links;
+use super::reply_room::{ReplyRoom, UNKNOWN_REPLY_BYTES};
 
 /// The URI prefix of agents.
 pub(super) const SCHEME: &str = "agent://";
@@ -44,6 +46,7 @@ pub(super) async fn read(
     agents: &Agents,
     caller: &Caller,
     uri: &str,
+    room: &mut ReplyRoom,
 ) -> Result<ReadResourceResult, ErrorData> {
     let not_found = |message| ErrorData::resource_not_found(message, Some(json!({ "uri": uri })));
     let unread = |error: Error| match error.code().http_status() {
@@ -66,10 +69,14 @@ pub(super) async fn read(
             .strip_prefix("log?cursor=")
             .and_then(|it| it.parse().ok()),
     };
+    if !part.is_empty() {
+        room.reserve_resource(UNKNOWN_REPLY_BYTES).await?;
+    }
     let contents = match (part, log_after) {
         (_, Some(after)) => {
             let page = agents.log(caller, id, after, LOG_PAGE).await;
-            text(json!(page.map_err(unread)?).to_string(), JSON)
+            let json = offload::encode_json(&caller.owner, page.map_err(unread)?).await;
+            text(String::from_utf8(json).expect("JSON is UTF-8"), JSON)
         }
         ("", _) => {
             let agent = agents.get(caller, id, std::time::Duration::ZERO).await;
@@ -88,7 +95,9 @@ pub(super) async fn read(
                 .diff(caller, id, DiffBase::Start)
                 .await
                 .map_err(unread)?;
-            file_links::contents(patch.into(), DIFF, uri)
+            let (bytes, uri) = (patch.len(), uri.to_owned());
+            let render = move || file_links::contents(patch.into(), DIFF, &uri);
+            offload::run(&caller.owner, bytes, render).await
         }
         _ => return Err(not_found(format!("there is no resource {uri}"))),
     };

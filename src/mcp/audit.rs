@@ -6,6 +6,7 @@ use axum::extract::ConnectInfo;
 use axum::http::request::Parts;
 use common::audit::{Audit, NameList, Outcome, PendingEntry, Protocol, Target, forwarded_for};
 use common::caller::Caller;
+use common::offload;
 use percent_encoding::percent_decode_str;
 use rmcp::model::{CallToolRequestParams, ErrorCode as RpcCode};
 use rmcp::service::RequestContext;
@@ -13,6 +14,7 @@ use rmcp::{ErrorData, RoleServer};
 use tokio_util::sync::CancellationToken;
 
 use super::error::error_data;
+use super::{raw_json, tools};
 
 /// The audit entry of a request in progress. It does nothing if auditing is off.
 pub(super) struct RequestAudit(Option<(PendingEntry, CancellationToken)>);
@@ -42,7 +44,7 @@ impl RequestAudit {
     }
 
     /// Starts the entry of a tool call. `default_session` comes from the request's header.
-    pub fn of_tool_call(
+    pub async fn of_tool_call(
         audit: &Audit,
         caller: &Caller,
         context: &RequestContext<RoleServer>,
@@ -50,14 +52,25 @@ impl RequestAudit {
         default_session: Option<String>,
     ) -> Self {
         let tool: &str = &request.name;
-        let text = |name: &str| Some(request.arguments.as_ref()?.get(name)?.as_str()?.to_owned());
-        let list = |name: &str| {
-            let items = request.arguments.as_ref()?.get(name)?.as_array()?;
-            Some(NameList::new(
-                items.iter().filter_map(serde_json::Value::as_str),
-            ))
+        let argument = |name: &str| request.arguments.as_ref()?.get(name);
+        // A value that is too large for its argument is left out. The tool refuses it.
+        let text = |name: &str| tools::parse_argument::<String>(argument(name)?);
+        let list =
+            |name: &str| tools::parse_argument::<Vec<String>>(argument(name)?).map(NameList::new);
+        let code_name = if tool == "bash" { "command" } else { "code" };
+        let code = match argument(code_name)
+            .and_then(raw_json::text)
+            .map(str::to_owned)
+        {
+            Some(json) => {
+                let bytes = json.len();
+                offload::run(&caller.owner, bytes, move || {
+                    serde_json::from_str(&json).ok()
+                })
+                .await
+            }
+            None => text(code_name),
         };
-        let code = text(if tool == "bash" { "command" } else { "code" });
         let uses_default = (code.is_some() && text("heap").is_none())
             || tool == "template_create"
             || (tool.starts_with("session_") && tool != "session_list");

@@ -49,7 +49,10 @@ pub(super) fn error_data(error: &impl CallerError) -> ErrorData {
     record_outcome(code);
     let rpc = i32::try_from(code.json_rpc_code()).unwrap_or(-32603);
     let hint = error.hint().as_ref().and_then(client_view::usable_hint);
-    let data = serde_json::json!({ "code": code, "hint": hint });
+    let mut data = serde_json::json!({ "code": code, "hint": hint });
+    if let Some(retry_after_ms) = error.retry_after_ms() {
+        data["retry_after_ms"] = retry_after_ms.into();
+    }
     ErrorData::new(RpcCode(rpc), error_message(error.to_string()), Some(data))
 }
 

@@ -93,8 +93,10 @@ impl LocalServer {
         stopping: &CancellationToken,
     ) -> Result<(), StreamError> {
         let shutdown = self.services.streams.clone();
+        let line_bytes_max = super::line_bytes_max(&self.services.config);
+        let limits = (self.services.in_flight.clone(), line_bytes_max);
         let handler = McpHandler::local(self.services, self.access);
-        transport::serve_on_stream(handler, stream, stopping, &shutdown).await
+        transport::serve_on_stream(handler, stream, limits, stopping, &shutdown).await
     }
 }
 

@@ -15,8 +15,10 @@ mod handler;
 mod local_clients;
 mod new_session;
 mod questions;
+mod raw_json;
 mod relay;
 mod replies;
+mod reply_room;
 mod resources;
 mod revocation;
 mod run_files;
@@ -34,6 +36,7 @@ mod workspace;
 use std::sync::Arc;
 
 use axum::{Router, middleware};
+use common::config::Config;
 pub use handler::{McpHandler, caller_of};
 pub use local_clients::{ClientSettings, LocalServer};
 pub use relay::{Client, ClosedBy};
@@ -55,6 +58,7 @@ pub fn transport_options(services: &Services) -> TransportOptions {
     TransportOptions {
         is_leaving: Arc::new(move || executions.is_leaving_to_peers()),
         body_bytes_max: services.config.http.body_bytes_max,
+        budget: services.in_flight.clone(),
         calls: services.executions.client_calls().clone(),
         shutdown: services.streams.clone(),
         ..TransportOptions::default()
@@ -78,9 +82,14 @@ pub fn sse_router(services: Services) -> Router {
 }
 
 /// The client on this process's stdin and stdout. Nothing else may write to stdout; logs go to stderr.
-pub fn standard_client() -> StandardClient {
+pub fn standard_client(config: &Config) -> StandardClient {
     let (input, output) = stdio_pipes();
-    Client::new(input, output)
+    Client::new(input, output, line_bytes_max(config))
+}
+
+/// The longest message on stdio. A low limit for HTTP bodies guards against strangers, and so does not apply.
+fn line_bytes_max(config: &Config) -> usize {
+    config.http.body_bytes_max.max(16 << 20)
 }
 
 /// The client type that [`standard_client`] returns.

@@ -1,10 +1,12 @@
 //! Presents a task's questions as MCP elicitation forms, and reads the responses.
 
 use cluster::proto::TaskAsk;
+use common::util::bounded::check_before_parsing;
 use common::util::json_text;
 use rmcp::model::InputRequest;
 use runs::run::program::OUTCOME_SIGNAL;
 use serde_json::{Value, json};
+use tasks::Signal;
 
 /// Where the answer is in a form response. Form fields can only hold primitive values.
 enum AnswerLocation {
@@ -50,9 +52,12 @@ pub(super) fn answer(ask: &TaskAsk, response: &Value) -> Option<Option<Value>> {
         // A question about a call's unknown outcome cannot be declined, because that would not settle the outcome.
         ("decline", ..) if ask.name != OUTCOME_SIGNAL => Some(None),
         ("accept", AnswerLocation::Whole, _) => Some(Some(content.clone())),
-        ("accept", AnswerLocation::Json, said @ Value::String(text)) => Some(Some(
-            json_text::parse(text).unwrap_or_else(|_| said.clone()),
-        )),
+        ("accept", AnswerLocation::Json, said @ Value::String(text)) => {
+            // As a string, a text that is too large is refused like any other signal.
+            let fits = check_before_parsing(text, Signal::BYTES_MAX).is_ok();
+            let parsed = fits.then(|| json_text::parse(text).ok()).flatten();
+            Some(Some(parsed.unwrap_or_else(|| said.clone())))
+        }
         ("accept", _, value) => Some(Some(value.clone())),
         _ => None,
     }

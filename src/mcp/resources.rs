@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use wire::ExecutionBody;
 
 use super::file_links;
+use super::reply_room::ReplyRoom;
 
 const PAGE_BYTES_DEFAULT: u64 = 256 << 10;
 const PAGE_BYTES_MAX: u64 = 1 << 20;
@@ -90,6 +91,7 @@ pub(super) async fn read(
     executions: &Executions,
     caller: &Caller,
     uri: &str,
+    room: &mut ReplyRoom,
 ) -> Result<ReadResourceResult, ErrorData> {
     let unread = |error: Option<Error>| {
         let data = Some(json!({ "uri": uri }));
@@ -111,8 +113,10 @@ pub(super) async fn read(
             let execution = executions.get(caller, &id, Duration::ZERO).await;
             let execution = execution.map_err(|error| unread(Some(error)))?;
             let is_final = execution.reply.status.is_final();
-            let body = serde_json::to_string(&ExecutionBody::from(execution))
-                .expect("an execution is serializable");
+            let body = room.render(approximate_bytes(&execution), move || {
+                serde_json::to_string(&ExecutionBody::from(execution))
+            });
+            let body = body.await?.expect("an execution is serializable");
             let contents = ResourceContents::text(body, uri).with_mime_type("application/json");
             (vec![contents], is_final)
         }
@@ -121,13 +125,15 @@ pub(super) async fn read(
             let execution = execution.map_err(|error| unread(Some(error)))?;
             let delivered = execution.reply.delivered.unwrap_or_default();
             let file = delivered.files.get(&path).ok_or_else(|| unread(None))?;
-            let media_type = delivered.media_type_of(&path);
-            (
-                file_links::readable_contents(file.clone(), media_type, uri),
-                true,
-            )
+            let (bytes, uri) = (file.as_bytes().len(), uri.to_owned());
+            let contents = room.render(bytes, move || {
+                let file = delivered.files[&path].clone();
+                file_links::readable_contents(file, delivered.media_type_of(&path), &uri)
+            });
+            (contents.await?, true)
         }
         ExecutionUri::Output { id, offset, limit } => {
+            room.reserve_resource(limit as usize).await?;
             let query = OutputQuery::Bytes { offset, limit };
             let page = executions.output(caller, &id, query).await;
             let (page, status) = page.map_err(|error| unread(Some(error)))?;
@@ -154,6 +160,18 @@ pub(super) async fn read(
     Ok(ReadResourceResult::new(contents)
         .with_ttl_ms(ttl_ms)
         .with_cache_scope(CacheScope::Private))
+}
+
+fn approximate_bytes(execution: &Execution) -> usize {
+    let reply = &execution.reply;
+    let files = reply
+        .delivered
+        .iter()
+        .flat_map(|delivered| delivered.files.values());
+    files.map(|file| file.as_bytes().len()).sum::<usize>()
+        + reply.result.as_ref().map_or(0, |result| result.get().len())
+        + reply.result_text.as_ref().map_or(0, |text| text.len())
+        + reply.output.len()
 }
 
 fn parse(uri: &str) -> Option<ExecutionUri> {

@@ -1,11 +1,13 @@
 //! The files that a session's runs returned, as MCP resources: `run://{session}/{heap}/{path}`.
 
 use common::caller::Caller;
+use common::offload;
 use rmcp::ErrorData;
 use rmcp::model::{CacheScope, ReadResourceResult, ResourceTemplate};
 use runs::files::Files;
 
 use super::file_links;
+use super::reply_room::{ReplyRoom, UNKNOWN_REPLY_BYTES};
 use super::workspace::{decode_name, read_error};
 
 /// The URI prefix of returned files.
@@ -32,6 +34,7 @@ pub(super) async fn read(
     files: &Files,
     caller: &Caller,
     uri: &str,
+    room: &mut ReplyRoom,
 ) -> Result<ReadResourceResult, ErrorData> {
     let malformed = || {
         ErrorData::invalid_params(
@@ -41,11 +44,14 @@ pub(super) async fn read(
     };
     let [session, heap, path] = split(uri).ok_or_else(malformed)?.map(decode_name);
     let run = heap?.parse().map_err(|_| malformed())?;
+    room.reserve_resource(UNKNOWN_REPLY_BYTES).await?;
     let file = files
         .returned(caller, &session?, run, &path?)
         .await
         .map_err(|error| read_error(&error, uri))?;
-    let contents = file_links::readable_contents(file.contents, &file.media_type, uri);
+    let (bytes, uri) = (file.contents.as_bytes().len(), uri.to_owned());
+    let render = move || file_links::readable_contents(file.contents, &file.media_type, &uri);
+    let contents = offload::run(&caller.owner, bytes, render).await;
     Ok(ReadResourceResult::new(contents)
         .with_ttl_ms(0)
         .with_cache_scope(CacheScope::Private))

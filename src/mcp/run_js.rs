@@ -31,7 +31,7 @@ impl RunJsCall<'_> {
         listener: CallNotifier,
     ) -> Result<CallToolResponse, ToolError> {
         let (request, wait_ms) =
-            tools::run_request(&call.name, self.caller, call.arguments.take(), session)?;
+            tools::run_request(&call.name, self.caller, call.arguments.take(), session).await?;
         let task = NewTask {
             holds_session: true,
             ..NewTask::once(request)

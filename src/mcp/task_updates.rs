@@ -7,10 +7,10 @@ use common::caller::Caller;
 use common::config::McpReplies;
 use rmcp::model::{
     ClientCapabilities, CustomNotification, CustomRequest, CustomResult, NotificationMetaObject,
-    RequestId, ServerNotification, TaskStatusNotification, TaskStatusNotificationParams,
+    ServerNotification, TaskStatusNotification, TaskStatusNotificationParams,
 };
 use rmcp::service::RequestContext;
-use rmcp::{ErrorData, Peer, RoleServer};
+use rmcp::{ErrorData, RoleServer};
 use serde::Deserialize;
 use serde_json::json;
 use service::Services;
@@ -18,6 +18,7 @@ use tasks::{TaskId, TaskWatcher};
 
 use super::error::error_data;
 use super::handler::client_supports_tasks;
+use super::reply_room::ReplyRoom;
 use super::tasks::detailed;
 use super::transport::UNREAD_FILTER;
 
@@ -55,11 +56,7 @@ pub(super) async fn listen(
     let ids = task_ids.iter().filter_map(|id| id.parse().ok()).collect();
     let changes = services.tasks.follow(caller, ids).await;
     let changes = changes.map_err(|error| error_data(&error))?;
-    let subscription = Subscription {
-        id: &context.id,
-        peer: &context.peer,
-        form,
-    };
+    let subscription = Subscription { context, form };
     tokio::select! {
         sent = subscription.send_updates(services, caller, changes) => sent,
         // The client disconnected or cancelled the subscription.
@@ -69,8 +66,7 @@ pub(super) async fn listen(
 
 /// The notification stream of one `subscriptions/listen` request.
 struct Subscription<'a> {
-    id: &'a RequestId,
-    peer: &'a Peer<RoleServer>,
+    context: &'a RequestContext<RoleServer>,
     form: McpReplies,
 }
 
@@ -86,17 +82,19 @@ impl Subscription<'_> {
             true => json!({}),
             false => json!({ "taskIds": ids }),
         };
-        let meta = json!({ "io.modelcontextprotocol/subscriptionId": self.id });
+        let meta = json!({ "io.modelcontextprotocol/subscriptionId": self.context.id });
         let params = json!({ "_meta": meta, "notifications": accepted });
         let method = "notifications/subscriptions/acknowledged";
         self.send(CustomNotification::new(method, Some(params)).into())
             .await?;
         while let Some(task) = changes.next().await.map_err(|error| error_data(&error))? {
             let mut meta = NotificationMetaObject::new();
-            meta.set_subscription_id(self.id.clone());
-            let params =
-                TaskStatusNotificationParams::new(detailed(services, caller, &task, self.form))
-                    .with_meta(meta);
+            meta.set_subscription_id(self.context.id.clone());
+            let mut task = detailed(services, caller, &task, self.form);
+            let room = ReplyRoom::new(&services.in_flight, &caller.owner, self.context);
+            room.send_task(&mut task)
+                .map_err(|over| error_data(&over))?;
+            let params = TaskStatusNotificationParams::new(task).with_meta(meta);
             self.send(TaskStatusNotification::new(params).into())
                 .await?;
         }
@@ -107,7 +105,7 @@ impl Subscription<'_> {
     }
 
     async fn send(&self, notification: ServerNotification) -> Result<(), ErrorData> {
-        let sent = self.peer.send_notification(notification).await;
+        let sent = self.context.peer.send_notification(notification).await;
         sent.map_err(|error| ErrorData::internal_error(error.to_string(), None))
     }
 }

@@ -2,6 +2,7 @@
 
 use common::caller::Caller;
 use common::error_code::CallerError as _;
+use common::offload;
 use common::util::media_type;
 use futures::TryStreamExt as _;
 use percent_encoding::percent_decode_str;
@@ -14,6 +15,7 @@ use wire::DirectoryBody;
 
 use super::error::error_data;
 use super::file_links;
+use super::reply_room::ReplyRoom;
 
 /// The URI prefix of session files.
 pub(super) const SCHEME: &str = "workspace://";
@@ -48,6 +50,7 @@ pub(super) async fn read(
     files: &Files,
     caller: &Caller,
     uri: &str,
+    room: &mut ReplyRoom,
 ) -> Result<ReadResourceResult, ErrorData> {
     let unread = |error: Error| read_error(&error, uri);
     let location = uri.strip_prefix(SCHEME).unwrap_or(uri);
@@ -60,7 +63,8 @@ pub(super) async fn read(
         .map_err(unread)?;
     let bytes = found.itself.bytes;
     let contents = if found.itself.kind != EntryKind::File {
-        let listed = json!(DirectoryBody::from(found.below)).to_string();
+        let listed = offload::encode_json(&caller.owner, DirectoryBody::from(found.below)).await;
+        let listed = String::from_utf8(listed).expect("JSON is UTF-8");
         vec![ResourceContents::text(listed, uri).with_mime_type("application/json")]
     } else if bytes > BYTES_MAX {
         let why = format!(
@@ -68,10 +72,17 @@ pub(super) async fn read(
         );
         return Err(ErrorData::invalid_params(why, None));
     } else {
-        let parts = files.read(found.itself, 0..bytes).await.map_err(unread)?;
-        let parts: Vec<_> = parts.try_collect().await.map_err(unread)?;
-        let kind = media_type::of_name(path.as_str());
-        file_links::readable_contents(parts.concat().into(), kind, uri)
+        room.reserve_resource(bytes as usize).await?;
+        let mut parts = files.read(found.itself, 0..bytes).await.map_err(unread)?;
+        let mut file = Vec::with_capacity(bytes as usize);
+        while let Some(part) = parts.try_next().await.map_err(unread)? {
+            file.extend_from_slice(&part);
+        }
+        let uri = uri.to_owned();
+        offload::run(&caller.owner, file.len(), move || {
+            file_links::readable_contents(file.into(), media_type::of_name(path.as_str()), &uri)
+        })
+        .await
     };
     Ok(ReadResourceResult::new(contents)
         .with_ttl_ms(0)

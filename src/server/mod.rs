@@ -63,7 +63,7 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     let http = bind(&config, config.http.http_port)?;
     let sse = bind(&config, config.http.sse_port)?;
     let certificate = certificates::load_http_certificate(&config.http)?;
-    let mut client = config.http.is_off().then(mcp::standard_client);
+    let mut client = config.http.is_off().then(|| mcp::standard_client(&config));
     let home = match &mut client {
         Some(client) => streams::relay_until_directory_is_free(&config, client, &stop).await?,
         None => match DataDirectory::find(&config).await? {

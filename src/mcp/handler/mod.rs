@@ -30,8 +30,10 @@ use service::Services;
 use super::audit::{RequestAudit, resource_target, task_target};
 use super::client_view::ClientView;
 use super::error::error_data;
+use super::reply_room::ReplyRoom;
 use super::revocation::{RequestCredential, unless_revoked};
 use super::shared::Shared;
+use super::transport::Exchange;
 use super::{resources, schemas, task_updates, tasks};
 
 /// How long a client may cache the lists. They only change with the release or the configuration.
@@ -111,7 +113,13 @@ pub fn caller_of(context: &RequestContext<RoleServer>) -> Caller {
 
 impl McpHandler {
     fn caller(&self, context: &RequestContext<RoleServer>) -> Caller {
-        caller_of(context).with_access(self.shared.access.clone())
+        let mut caller = caller_of(context).with_access(self.shared.access.clone());
+        caller.request_bytes = Exchange::of(context).request_bytes.downgrade();
+        caller
+    }
+
+    fn room(&self, caller: &Caller, context: &RequestContext<RoleServer>) -> ReplyRoom {
+        ReplyRoom::new(&self.shared.services.in_flight, &caller.owner, context)
     }
 
     fn view(&self, context: &RequestContext<RoleServer>) -> ClientView {
@@ -152,24 +160,31 @@ impl McpHandler {
         if uri == schemas::URI {
             return Ok(schemas::contents(self.shared.tools.result_schemas()).into());
         }
-        if uri.starts_with(super::agent_resources::SCHEME) {
-            let (agents, caller) = (&self.shared.services.agents, self.caller(context));
-            let read = Box::pin(super::agent_resources::read(agents, &caller, uri));
-            return read.await.map(Into::into);
-        }
-        if uri.starts_with(super::workspace::SCHEME) {
-            let (files, caller) = (&self.shared.services.files, self.caller(context));
-            let read = Box::pin(super::workspace::read(files, &caller, uri));
-            return read.await.map(Into::into);
-        }
-        if uri.starts_with(super::run_files::SCHEME) {
-            let caller = self.caller(context);
-            let read = super::run_files::read(&self.shared.services.files, &caller, uri);
-            return read.await.map(Into::into);
-        }
-        let executions = &self.shared.services.executions;
-        let read = resources::read(executions, &self.caller(context), uri).await;
-        read.map(Into::into)
+        let (services, caller) = (&self.shared.services, &self.caller(context));
+        let mut room = self.room(caller, context);
+        let mut result = if uri.starts_with(super::agent_resources::SCHEME) {
+            Box::pin(super::agent_resources::read(
+                &services.agents,
+                caller,
+                uri,
+                &mut room,
+            ))
+            .await?
+        } else if uri.starts_with(super::workspace::SCHEME) {
+            Box::pin(super::workspace::read(
+                &services.files,
+                caller,
+                uri,
+                &mut room,
+            ))
+            .await?
+        } else if uri.starts_with(super::run_files::SCHEME) {
+            super::run_files::read(&services.files, caller, uri, &mut room).await?
+        } else {
+            resources::read(&services.executions, caller, uri, &mut room).await?
+        };
+        room.send_resource(&mut result);
+        Ok(result.into())
     }
 }
 
@@ -257,9 +272,12 @@ impl ServerHandler for McpHandler {
 
     async fn call_tool(
         &self,
-        request: CallToolRequestParams,
-        context: RequestContext<RoleServer>,
+        mut request: CallToolRequestParams,
+        mut context: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
+        if let Some(arguments) = &mut request.arguments {
+            Exchange::restore_arguments(&mut context, arguments);
+        }
         let caller = self.caller(&context);
         let span = tracing::debug_span!(
             "tool",
@@ -280,13 +298,12 @@ impl ServerHandler for McpHandler {
     ) -> Result<GetTaskResult, ErrorData> {
         let entry = self.audit(&context, "tasks/get", task_target(&request.task_id));
         let work = Box::pin(async {
-            tasks::get(
-                &self.shared.services,
-                &self.caller(&context),
-                &request.task_id,
-                self.shared.reply_form(&context),
-            )
-            .await
+            let (caller, form) = (self.caller(&context), self.shared.reply_form(&context));
+            let mut result =
+                tasks::get(&self.shared.services, &caller, &request.task_id, form).await?;
+            let sent = self.room(&caller, &context).send_task(&mut result.task);
+            sent.map_err(|over| error_data(&over))?;
+            Ok(result)
         });
         let work = self.view(&context).scope(work);
         entry.record(self.credential(&context).scope(work)).await

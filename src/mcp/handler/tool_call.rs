@@ -49,6 +49,7 @@ impl McpHandler {
         };
         let session = session_of(&context).ok().flatten();
         let entry = RequestAudit::of_tool_call(&audit, &caller, &context, &request, session);
+        let entry = Box::pin(entry).await;
         let call = Box::pin(self.call_until_revoked(caller, request, context));
         entry.record(credential.scope(call)).await
     }
@@ -58,7 +59,7 @@ impl McpHandler {
         &self,
         mut result: CallToolResult,
         context: &RequestContext<RoleServer>,
-    ) -> CallToolResponse {
+    ) -> CallToolResult {
         file_links::add_download_urls(&mut result, || {
             let parts = context.extensions.get::<axum::http::request::Parts>()?;
             // The port of the legacy SSE transport may not serve the HTTP API.
@@ -67,7 +68,7 @@ impl McpHandler {
         });
         replies::add_link_note(&mut result);
         let result = replies::in_form(result, self.shared.reply_form(context));
-        versions::adapt_result(result, context.protocol_version().as_ref()).into()
+        versions::adapt_result(result, context.protocol_version().as_ref())
     }
 
     /// Calls a tool. A read-only tool may be a long poll, so it ends when the caller's key is revoked.
@@ -94,9 +95,8 @@ impl McpHandler {
         mut request: CallToolRequestParams,
         context: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
-        if !tools::is_read_only(&request.name)
-            && let Err(forbidden) = caller.require(Role::User)
-        {
+        let is_read_only = tools::is_read_only(&request.name);
+        if !is_read_only && let Err(forbidden) = caller.require(Role::User) {
             return Ok(CallToolResult::from(ToolError::from(forbidden)).into());
         }
         if let Some(arguments) = &mut request.arguments
@@ -107,6 +107,10 @@ impl McpHandler {
                 .await
         {
             return Ok(CallToolResult::from(error).into());
+        }
+        let mut room = self.room(&caller, &context);
+        if let Err(over) = room.reserve(tools::reserved_bytes(&request.name)).await {
+            return Ok(CallToolResult::from(ToolError::from(over)).into());
         }
         let level = *self.level.lock().unwrap_or_else(PoisonError::into_inner);
         let listener = CallNotifier::from_request(&context, level);
@@ -137,7 +141,13 @@ impl McpHandler {
         };
         tokio::select! {
             response = call => Ok(match response? {
-                CallToolResponse::Complete(result) => self.adapt(new_session::with_note(result, note), &context),
+                CallToolResponse::Complete(result) => {
+                    let mut result = self.adapt(new_session::with_note(result, note), &context);
+                    if let Err(over) = room.send_result(&mut result, is_read_only) {
+                        result = ToolError::from(over).into();
+                    }
+                    result.into()
+                }
                 response => response,
             }),
             never = heartbeats => match never {},

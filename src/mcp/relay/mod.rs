@@ -2,7 +2,6 @@
 //!
 //! The relay remembers the handshake, which it replays to each new node, and the unanswered requests.
 
-mod lines;
 mod node_requests;
 mod refusal;
 mod repeat;
@@ -13,19 +12,17 @@ use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use memchr::memmem;
+use bytes::Bytes;
 use rmcp::model::RequestId;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use self::lines::LineReader;
 use self::repeat::Interruption;
 use self::replay_state::ReplayState;
-use super::transport::{Envelope, STOPPING, keep_task_ids};
+use super::transport::{Line, LineReader, Outline, STOPPING, keep_task_ids};
 
-/// Maximum size of a client message. The SDK also skips longer ones.
-const REQUEST_BYTES_MAX: usize = 16 << 20;
 /// Maximum size of a node message. The node enforces its own, lower limits.
 const REPLY_BYTES_MAX: usize = 1 << 30;
 /// How long to hold back a `draining` error. A stopping node rejects calls just before it announces the stop, and its
@@ -54,9 +51,9 @@ where
     W: AsyncWrite + Unpin,
 {
     /// Creates a relay for a client that has not sent anything yet.
-    pub fn new(input: R, output: W) -> Self {
+    pub fn new(input: R, output: W, line_bytes_max: usize) -> Self {
         Self {
-            input: LineReader::new(input, REQUEST_BYTES_MAX),
+            input: LineReader::new(input, line_bytes_max),
             output,
             memory: Mutex::default(),
         }
@@ -99,9 +96,13 @@ where
             output,
             memory,
         } = self;
-        let asks = pin!(forward_requests(input, &mut write, memory, &stopping));
+        let (refuse, refused) = mpsc::channel(1);
+        let asks = pin!(forward_requests(
+            input, &mut write, refuse, memory, &stopping
+        ));
         let mut answers = pin!(forward_responses(
             &mut replies,
+            refused,
             output,
             memory,
             &stopping,
@@ -137,7 +138,7 @@ where
             // Discard the response, which the client has already received from an earlier node.
             while id.is_some() {
                 let reply = replies.next().await.ok().flatten().ok_or(ClosedBy::Node)?;
-                if Envelope::parse(&reply).is_ok_and(|reply| reply.id == id) {
+                if reply.outlines.single().is_some_and(|reply| reply.id == id) {
                     break;
                 }
             }
@@ -153,7 +154,7 @@ where
                 continue;
             }
             lock(&self.memory).mark_repeated(&request.id);
-            let line = preserve_subscription_ids(request.line);
+            let line = preserve_subscription_ids(request.line, &request.method);
             write_line(node, &line).await.map_err(|_| ClosedBy::Node)?;
             lock(&self.memory).mark_sent(&request.id);
         }
@@ -161,10 +162,12 @@ where
     }
 }
 
-/// Forwards client messages to the node until the client disconnects or the node stops.
+/// Forwards client messages to the node until the client disconnects or the node stops. `refuse` takes the answers to
+/// lines that are too long.
 async fn forward_requests(
     client: &mut LineReader<impl AsyncRead + Unpin>,
     node: &mut (impl AsyncWrite + Unpin),
+    refuse: mpsc::Sender<Vec<u8>>,
     memory: &Mutex<ReplayState>,
     stopping: &CancellationToken,
 ) -> ClosedBy {
@@ -178,17 +181,29 @@ async fn forward_requests(
             let _ = node.shutdown().await;
             return ClosedBy::Client;
         };
-        let line = if is_response(&line) {
-            lock(memory).node_requests.restore_response(&line)
-        } else {
-            Some(line)
-        };
-        let Some(line) = line else { continue };
-        let id = lock(memory).record_message(&line);
-        if write_line(node, &preserve_subscription_ids(line))
-            .await
-            .is_err()
+        let outline = line.outlines.single().cloned().unwrap_or_default();
+        // A message with an id but no method, result or error is invalid, which the node must report.
+        let line = if outline.method.is_none()
+            && outline.has_outcome
+            && let Some(id) = &outline.id
         {
+            match lock(memory).node_requests.restore_response(id, line.text) {
+                Some(line) => line,
+                None => continue,
+            }
+        } else {
+            match line.into_text() {
+                Ok(line) => line,
+                Err(refusal) => {
+                    // The send fails only if the other direction has ended the relay.
+                    let _ = refuse.send(refusal.lines()).await;
+                    continue;
+                }
+            }
+        };
+        let id = lock(memory).record_message(&outline, &line);
+        let line = preserve_subscription_ids(line, &outline.method.unwrap_or_default());
+        if write_line(node, &line).await.is_err() {
             return ClosedBy::Node;
         }
         if let Some(id) = id {
@@ -200,17 +215,25 @@ async fn forward_requests(
 /// Forwards node messages to the client until either side disconnects.
 async fn forward_responses(
     node: &mut LineReader<impl AsyncRead + Unpin>,
+    mut refused: mpsc::Receiver<Vec<u8>>,
     client: &mut (impl AsyncWrite + Unpin),
     memory: &Mutex<ReplayState>,
     stopping: &CancellationToken,
     has_successor: bool,
 ) -> ClosedBy {
     // Held-back `draining` errors, which are dropped if the node turns out to be stopping.
-    let mut refusals: Vec<(RequestId, Vec<u8>)> = Vec::new();
+    let mut refusals: Vec<(RequestId, Bytes)> = Vec::new();
     let mut deadline = Instant::now();
     loop {
         let line = tokio::select! {
-            line = node.next() => line,
+            // A node that exits must not take an answer of the relay with it.
+            biased;
+            Some(lines) = refused.recv() => {
+                if write_line(client, &lines).await.is_err() {
+                    return ClosedBy::Client;
+                }
+                continue;
+            }
             () = tokio::time::sleep_until(deadline), if !refusals.is_empty() => {
                 for (id, line) in refusals.drain(..) {
                     let line = final_reply(memory, &id, line);
@@ -220,50 +243,46 @@ async fn forward_responses(
                 }
                 continue;
             }
+            line = node.next() => line,
         };
-        let Ok(Some(mut line)) = line else {
+        let Ok(Some(Line {
+            text: Ok(mut line),
+            outlines,
+        })) = line
+        else {
             return ClosedBy::Node;
         };
         // A run that was cut off may have made calls, which a repeat would make again.
         let may_call_out = lock(memory).node_may_call_out;
-        let is_repeatable =
-            |it: &Interruption| has_successor && !(may_call_out && *it == Interruption::CutOff);
-        match Envelope::parse(&line) {
-            Ok(Envelope {
-                method: Some(method),
-                ..
-            }) if method == STOPPING => {
+        let is_repeatable = |it: &Interruption| !(may_call_out && *it == Interruption::CutOff);
+        let Outline { method, id, .. } = outlines.single().cloned().unwrap_or_default();
+        match (method.as_deref(), id) {
+            (Some(STOPPING), _) => {
                 stopping.cancel();
                 refusals.clear();
                 continue;
             }
-            Ok(Envelope {
-                method: None,
-                id: Some(id),
-            }) => match repeat::interruption(&line).filter(is_repeatable) {
-                None => line = final_reply(memory, &id, line),
-                Some(undone) => {
-                    lock(memory).mark_unsent(&id);
-                    if undone == Interruption::Refused && !stopping.is_cancelled() {
-                        deadline = Instant::now() + REFUSAL_DELAY;
-                        refusals.push((id, line));
+            (None, Some(id)) => {
+                let interruption = has_successor.then(|| repeat::interruption(&line));
+                match interruption.flatten().filter(is_repeatable) {
+                    None => line = final_reply(memory, &id, line),
+                    Some(undone) => {
+                        lock(memory).mark_unsent(&id);
+                        if undone == Interruption::Refused && !stopping.is_cancelled() {
+                            deadline = Instant::now() + REFUSAL_DELAY;
+                            refusals.push((id, line));
+                        }
+                        continue;
                     }
-                    continue;
                 }
-            },
-            Ok(Envelope {
-                method: Some(_),
-                id: Some(_),
-            }) => {
+            }
+            (Some(_), Some(_)) => {
                 line = lock(memory)
                     .node_requests
                     .renumber_request(&line)
                     .unwrap_or_default();
             }
-            Ok(Envelope {
-                method: Some(method),
-                ..
-            }) if method == "notifications/cancelled" => {
+            (Some("notifications/cancelled"), None) => {
                 line = lock(memory)
                     .node_requests
                     .renumber_cancellation(&line)
@@ -277,42 +296,29 @@ async fn forward_responses(
     }
 }
 
-/// A message with an id but no method, result or error is invalid, which the node must report.
-fn is_response(line: &[u8]) -> bool {
-    matches!(
-        Envelope::parse(line),
-        Ok(Envelope {
-            method: None,
-            id: Some(_)
-        })
-    ) && [&b"\"result\""[..], b"\"error\""]
-        .iter()
-        .any(|key| memmem::find(line, key).is_some())
-}
-
 /// Marks a request as answered and returns the line for the client. A node's refusal says nothing about what an earlier
 /// node did with the same request.
-fn final_reply(memory: &Mutex<ReplayState>, id: &RequestId, reply: Vec<u8>) -> Vec<u8> {
+fn final_reply(memory: &Mutex<ReplayState>, id: &RequestId, reply: Bytes) -> Bytes {
     let mut memory = lock(memory);
     let in_doubt = memory.in_doubt(id);
     let is_unknown = in_doubt.is_some_and(|it| repeat::refuses_keyed_write(&it.line, &reply));
     memory.mark_answered(id);
     match is_unknown {
-        true => repeat::outcome_unknown_reply(id, memory.is_modern()),
+        true => repeat::outcome_unknown_reply(id, memory.is_modern()).into(),
         false => reply,
     }
 }
 
 /// Moves the task ids of a subscription to a field that the SDK preserves. It would otherwise drop them.
-fn preserve_subscription_ids(line: Vec<u8>) -> Vec<u8> {
-    if memmem::find(&line, b"\"subscriptions/listen\"").is_none() {
+fn preserve_subscription_ids(line: Bytes, method: &str) -> Bytes {
+    if method != "subscriptions/listen" {
         return line;
     }
-    let mut line = Vec::from(keep_task_ids(line.into()));
-    if !line.ends_with(b"\n") {
-        line.push(b'\n');
+    let line = keep_task_ids(line);
+    if line.ends_with(b"\n") {
+        return line;
     }
-    line
+    [&line[..], b"\n"].concat().into()
 }
 
 async fn write_line(to: &mut (impl AsyncWrite + Unpin), line: &[u8]) -> io::Result<()> {

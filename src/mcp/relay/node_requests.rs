@@ -4,7 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+use rmcp::model::{ErrorData, RequestId};
 use serde_json::{Value, json};
+
+use crate::mcp::transport::check_size;
 
 /// Maximum number of unanswered requests. The answer to an older one is dropped.
 const OPEN_MAX: usize = 1024;
@@ -19,7 +23,7 @@ pub(super) struct NodeRequests {
 
 impl NodeRequests {
     /// Gives a node's request an id that the client has not seen.
-    pub fn renumber_request(&mut self, line: &[u8]) -> Option<Vec<u8>> {
+    pub fn renumber_request(&mut self, line: &[u8]) -> Option<Bytes> {
         self.last_id += 1;
         if self.open.len() == OPEN_MAX {
             self.open.pop_first();
@@ -31,7 +35,7 @@ impl NodeRequests {
     }
 
     /// Translates a node's cancellation of its request.
-    pub fn renumber_cancellation(&mut self, line: &[u8]) -> Option<Vec<u8>> {
+    pub fn renumber_cancellation(&mut self, line: &[u8]) -> Option<Bytes> {
         replace(line, "/params/requestId", |id| {
             let (&seen, _) = self.open.iter().find(|(_, original)| *original == id)?;
             self.open.remove(&seen);
@@ -40,8 +44,25 @@ impl NodeRequests {
     }
 
     /// Restores the node's id in the client's response. Returns `None` if the current node is not waiting for it.
-    pub fn restore_response(&mut self, line: &[u8]) -> Option<Vec<u8>> {
-        replace(line, "/id", |id| self.open.remove(&id.as_u64()?))
+    ///
+    /// A response that the node would refuse becomes an error, so that the node stops waiting.
+    pub fn restore_response(
+        &mut self,
+        id: &RequestId,
+        line: Result<Bytes, ErrorData>,
+    ) -> Option<Bytes> {
+        let RequestId::Number(seen) = id else {
+            return None;
+        };
+        let original = self.open.remove(&u64::try_from(*seen).ok()?)?;
+        let restored = line.and_then(|line| {
+            check_size(&line)?;
+            replace(&line, "/id", |_| Some(original.clone()))
+                .ok_or_else(|| ErrorData::parse_error("the response is not valid JSON", None))
+        });
+        Some(restored.unwrap_or_else(|error| {
+            to_line(&json!({ "jsonrpc": "2.0", "id": original, "error": error }))
+        }))
     }
 
     /// Forgets the requests of a node that has exited, and returns the lines that withdraw them.
@@ -59,13 +80,13 @@ fn replace(
     line: &[u8],
     pointer: &str,
     new_id: impl FnOnce(&Value) -> Option<Value>,
-) -> Option<Vec<u8>> {
+) -> Option<Bytes> {
     let mut message: Value = common::util::json_text::parse(&String::from_utf8_lossy(line)).ok()?;
     let id = message.pointer_mut(pointer)?;
     *id = new_id(id)?;
     Some(to_line(&message))
 }
 
-fn to_line(message: &Value) -> Vec<u8> {
-    format!("{message}\n").into_bytes()
+fn to_line(message: &Value) -> Bytes {
+    format!("{message}\n").into()
 }

@@ -3,7 +3,7 @@
 use rmcp::model::{ErrorCode, ErrorData, JsonRpcError, RequestId};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::{Client, ClosedBy, Envelope, lock, repeat, write_line};
+use super::{Client, ClosedBy, lock, repeat, write_line};
 
 impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Client<R, W> {
     /// Fails every request with `message` until `node_exit` completes. A client whose `initialize` has failed is
@@ -15,10 +15,10 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Client<R, W> {
                 let mut memory = lock(&self.memory);
                 let is_in_doubt = request.is_sent || memory.in_doubt(&request.id).is_some();
                 memory.mark_answered(&request.id);
-                if is_in_doubt && has_method(&request.line, "tools/call") {
+                if is_in_doubt && request.method == "tools/call" {
                     repeat::outcome_unknown_reply(&request.id, memory.is_modern())
                 } else {
-                    error_line(request.id, &request.line, message)
+                    error_line(request.id, &request.method, message)
                 }
             };
             if write_line(&mut self.output, &reply).await.is_err() {
@@ -35,13 +35,12 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Client<R, W> {
             let Ok(Some(line)) = line else {
                 return ClosedBy::Client;
             };
-            if let Ok(Envelope {
-                method: Some(method),
-                id: Some(id),
-            }) = Envelope::parse(&line)
-            {
+            let outline = line.outlines.single();
+            let method = outline.and_then(|outline| outline.method.clone());
+            let method = method.unwrap_or_default();
+            for id in line.outlines.request_ids() {
                 can_continue &= method != "initialize";
-                if write_line(&mut self.output, &error_line(id, &line, message))
+                if write_line(&mut self.output, &error_line(id, &method, message))
                     .await
                     .is_err()
                 {
@@ -52,13 +51,9 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Client<R, W> {
     }
 }
 
-fn has_method(line: &[u8], method: &str) -> bool {
-    Envelope::parse(line).is_ok_and(|envelope| envelope.method.as_deref() == Some(method))
-}
-
-fn error_line(id: RequestId, request: &[u8], message: &str) -> Vec<u8> {
+fn error_line(id: RequestId, method: &str, message: &str) -> Vec<u8> {
     // Codex shows the error of `initialize` only if its earlier `server/discover` counts as unsupported.
-    let code = if has_method(request, "server/discover") {
+    let code = if method == "server/discover" {
         ErrorCode::METHOD_NOT_FOUND
     } else {
         ErrorCode::INVALID_REQUEST

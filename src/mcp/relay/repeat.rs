@@ -5,6 +5,7 @@ use common::util::json_text;
 use memchr::memmem;
 use rmcp::model::{JsonObject, RequestId};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use crate::mcp::error::outcome_unknown_response;
 use crate::mcp::replies::ERROR_CODE_KEY;
@@ -22,7 +23,14 @@ struct Params {
     #[serde(default)]
     name: String,
     #[serde(default)]
-    arguments: JsonObject,
+    arguments: Arguments,
+}
+
+/// Models often send `null` for an optional argument, which the tools treat as absent.
+#[derive(Default, Deserialize)]
+struct Arguments {
+    session: Option<IgnoredAny>,
+    idempotency_key: Option<IgnoredAny>,
 }
 
 /// Whether a request with an unknown outcome can be sent again. Code is retried only once, because it may be what
@@ -38,22 +46,15 @@ pub(super) fn is_safe(line: &[u8], is_repeated: bool, may_have_called_out: bool)
     let Some(Params { name, arguments }) = request.params else {
         return false;
     };
-    let has_key = has_argument(&arguments, "idempotency_key");
+    let has_key = arguments.idempotency_key.is_some();
     match name.as_str() {
         // A run without a session changes no stored state.
         "run_js" | "run_python" | "bash" | "execution_start" => {
-            !is_repeated
-                && !may_have_called_out
-                && (has_key || !has_argument(&arguments, "session"))
+            !is_repeated && !may_have_called_out && (has_key || arguments.session.is_none())
         }
         "task_create" | "agent_start" | "agent_send" => has_key,
         name => tools::is_read_only(name),
     }
-}
-
-/// Whether a call sets an argument. Models often send `null` for an optional one, which the tools treat as absent.
-fn has_argument(arguments: &JsonObject, name: &str) -> bool {
-    arguments.get(name).is_some_and(|value| !value.is_null())
 }
 
 /// The `outcome_unknown` response for a request that is not safe to repeat.
@@ -88,7 +89,7 @@ pub(super) fn interruption(line: &[u8]) -> Option<Interruption> {
 pub(super) fn refuses_keyed_write(request: &[u8], reply: &[u8]) -> bool {
     let request = json_text::parse::<Request>(&String::from_utf8_lossy(request)).ok();
     let params = request.and_then(|request| request.params);
-    params.is_some_and(|params| has_argument(&params.arguments, "idempotency_key"))
+    params.is_some_and(|params| params.arguments.idempotency_key.is_some())
         && error_code(reply).is_some_and(|code| code.retryable() || code == ErrorCode::DiskFull)
 }
 

@@ -2,9 +2,10 @@
 
 use std::collections::HashMap;
 
+use bytes::Bytes;
 use rmcp::model::RequestId;
 
-use super::super::transport::{Envelope, cancelled_id};
+use super::super::transport::{Outline, cancelled_id, check_size};
 use super::node_requests::NodeRequests;
 
 /// The client messages that must be replayed to a replacement node.
@@ -12,7 +13,7 @@ use super::node_requests::NodeRequests;
 pub(super) struct ReplayState {
     /// The `initialize` request, if the client's protocol version uses one.
     initialize: Option<SavedRequest>,
-    initialized: Option<Vec<u8>>,
+    initialized: Option<Bytes>,
     /// The latest `logging/setLevel` request.
     level: Option<SavedRequest>,
     /// The client's unanswered requests.
@@ -24,13 +25,14 @@ pub(super) struct ReplayState {
 }
 
 /// A request that is replayed to every new node, even after it has been answered.
-type SavedRequest = (RequestId, Vec<u8>);
+type SavedRequest = (RequestId, Bytes);
 
 /// An unanswered request.
 #[derive(Clone)]
 pub(super) struct PendingRequest {
     pub id: RequestId,
-    pub line: Vec<u8>,
+    pub method: String,
+    pub line: Bytes,
     /// A node may have received the whole request.
     pub is_sent: bool,
     /// An earlier node exited while handling the request.
@@ -44,12 +46,15 @@ pub(super) struct PendingRequest {
 
 impl ReplayState {
     /// Records a message from the client. Returns its id if it is a request.
-    pub fn record_message(&mut self, line: &[u8]) -> Option<RequestId> {
-        let envelope = Envelope::parse(line).ok()?;
-        match (envelope.method.as_deref()?, &envelope.id) {
-            ("initialize", Some(id)) => self.initialize = Some((id.clone(), line.to_owned())),
-            ("logging/setLevel", Some(id)) => self.level = Some((id.clone(), line.to_owned())),
-            ("notifications/initialized", _) => self.initialized = Some(line.to_owned()),
+    pub fn record_message(&mut self, outline: &Outline, line: &Bytes) -> Option<RequestId> {
+        let method = outline.method.as_deref()?;
+        match (method, &outline.id) {
+            ("tools/call", _) => {}
+            // The node refuses it.
+            _ if check_size(line).is_err() => {}
+            ("initialize", Some(id)) => self.initialize = Some((id.clone(), line.clone())),
+            ("logging/setLevel", Some(id)) => self.level = Some((id.clone(), line.clone())),
+            ("notifications/initialized", _) => self.initialized = Some(line.clone()),
             ("notifications/cancelled", _) => {
                 // The client no longer expects a response.
                 if let Some(id) = cancelled_id(line) {
@@ -58,11 +63,12 @@ impl ReplayState {
             }
             _ => {}
         }
-        let id = envelope.id?;
+        let id = outline.id.clone()?;
         self.order += 1;
         let waiting = PendingRequest {
             id: id.clone(),
-            line: line.to_owned(),
+            method: method.to_owned(),
+            line: line.clone(),
             is_sent: false,
             is_repeated: false,
             may_have_called_out: false,
@@ -107,7 +113,7 @@ impl ReplayState {
     }
 
     /// The handshake messages to replay to a new node, each with its id if it expects a response.
-    pub fn handshake(&self) -> Vec<(Option<RequestId>, Vec<u8>)> {
+    pub fn handshake(&self) -> Vec<(Option<RequestId>, Bytes)> {
         let Some((id, initialize)) = &self.initialize else {
             return Vec::new();
         };

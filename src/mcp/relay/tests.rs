@@ -7,6 +7,7 @@ use tokio::sync::mpsc::{Sender, channel};
 use super::*;
 
 const PIPE_BYTES: usize = 64 << 10;
+const LINE_BYTES_MAX: usize = 1000;
 
 /// One end of a message stream.
 struct StreamEnd {
@@ -35,7 +36,7 @@ impl StreamEnd {
             .await
             .unwrap()
             .expect("another message arrives");
-        serde_json::from_slice(&line).unwrap()
+        serde_json::from_slice(&line.text.unwrap()).unwrap()
     }
 
     /// Receives a request and responds with its method name.
@@ -57,7 +58,7 @@ fn client_of_nodes(may_call_out: bool) -> (StreamEnd, Sender<DuplexStream>) {
     let (nodes, mut next) = channel(4);
     tokio::spawn(async move {
         let (read, write) = tokio::io::split(far);
-        let mut client = Client::new(read, write);
+        let mut client = Client::new(read, write, LINE_BYTES_MAX);
         while let Some(node) = next.recv().await {
             if client.relay_to_shared_node(node, may_call_out).await == ClosedBy::Client {
                 return;
@@ -234,4 +235,29 @@ async fn a_run_that_may_have_called_out_is_not_repeated() {
     assert_unknown(&client.receive().await);
     client.send(request(3, "ping")).await;
     second.answer("ping").await;
+}
+
+#[tokio::test]
+async fn a_line_that_is_too_long_is_answered_with_its_id() {
+    let (mut client, nodes) = client();
+    let mut node = node(&nodes);
+    let long = "x".repeat(LINE_BYTES_MAX);
+    let params = json!({ "id": 1, "text": long });
+    client
+        .send(json!({ "method": "tools/call", "params": params, "jsonrpc": "2.0", "id": 2 }))
+        .await;
+    let refusal = client.receive().await;
+    assert_eq!(refusal["id"], 2, "{refusal}");
+    assert_eq!(refusal["error"]["code"], -32600, "{refusal}");
+
+    // The node's own request fails, instead of waiting for an answer that was dropped.
+    node.send(json!({ "jsonrpc": "2.0", "id": "form", "method": "elicitation/create" }))
+        .await;
+    let id = client.receive().await["id"].take();
+    client
+        .send(json!({ "jsonrpc": "2.0", "result": long, "id": id }))
+        .await;
+    let failure = node.receive().await;
+    assert_eq!(failure["id"], "form", "{failure}");
+    assert_eq!(failure["error"]["code"], -32600, "{failure}");
 }

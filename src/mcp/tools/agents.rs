@@ -115,8 +115,8 @@ pub(super) async fn call(
 
 async fn start(agents: &Agents, mut arguments: Arguments) -> Result<Agent, ToolError> {
     let new = NewAgent {
-        prompt: arguments.required_text("prompt")?,
-        images: arguments.collection("images")?,
+        prompt: arguments.long_text("prompt").await?,
+        images: arguments.bulk("images").await?,
         project: arguments.text("project")?,
         session: arguments.text("session")?,
         template: arguments.text("template")?,
@@ -134,8 +134,8 @@ async fn start(agents: &Agents, mut arguments: Arguments) -> Result<Agent, ToolE
 async fn send(agents: &Agents, mut arguments: Arguments) -> Result<Agent, ToolError> {
     let id = arguments.required_text("agent_id")?;
     let message = AgentMessage {
-        text: arguments.required_text("text")?,
-        images: arguments.collection("images")?,
+        text: arguments.long_text("text").await?,
+        images: arguments.bulk("images").await?,
         interrupt: arguments.flag("interrupt")?,
         budget: arguments.collection::<Option<Budget>>("budget")?,
         idempotency_key: arguments.text("idempotency_key")?,

@@ -2,14 +2,25 @@
 
 use std::fmt::Display;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use common::caller::Caller;
 use common::error_code::{CallerError, ErrorCode};
+use common::offload;
 use common::removed::RemovedName;
-use common::util::lenient;
+use common::util::bounded::check_before_parsing;
+use common::util::lenient::{self, Lenient};
+use common::util::shorten::error_message;
 use rmcp::model::JsonObject;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use serde_json::value::{RawValue, to_raw_value};
+
+use crate::mcp::raw_json;
+
+/// Maximum size of an argument that is a name, a setting or a list of them, and so is parsed on the runtime's thread.
+/// The largest `env` fits.
+const SETTING_BYTES_MAX: usize = 256 << 10;
 
 /// An invalid tool argument. Models read the message and retry, so it names the argument, the expected value and the
 /// value received.
@@ -40,6 +51,16 @@ pub(super) enum ArgumentError {
         given: u64,
         /// The maximum allowed value.
         max: u64,
+    },
+    /// An argument has too many bytes.
+    #[error("the argument `{name}` has {bytes} bytes; at most {bytes_max} are allowed")]
+    TooLong {
+        /// The argument's name.
+        name: &'static str,
+        /// The size of its JSON text.
+        bytes: usize,
+        /// The limit.
+        bytes_max: usize,
     },
     /// Two mutually exclusive arguments were both given.
     #[error("`{first}` and `{second}` cannot be combined; pass only one of them")]
@@ -90,6 +111,8 @@ impl CallerError for ArgumentError {
 ///
 /// Parsing by hand takes a few more lines than a derived parser, but the errors name the argument. Serde would only
 /// report "invalid type: string, expected u64".
+///
+/// A large argument is [raw JSON](raw_json). The asynchronous getters parse it on another thread.
 pub(super) struct Arguments {
     pub caller: Caller,
     values: JsonObject,
@@ -108,29 +131,89 @@ impl Arguments {
         }
     }
 
-    /// Takes an argument of any type. `null` counts as a value.
-    pub fn any(&mut self, name: &'static str) -> Option<Value> {
+    fn take(&mut self, name: &'static str) -> Option<Value> {
         self.known.push(name);
         self.values.remove(name)
     }
 
+    /// Takes an argument that is not bulk data.
+    fn setting(&mut self, name: &'static str) -> Result<Option<Value>, ArgumentError> {
+        let value = self.take(name).filter(|value| !value.is_null());
+        let bytes = value.as_ref().and_then(raw_json::text).map_or(0, str::len);
+        if bytes > SETTING_BYTES_MAX {
+            let bytes_max = SETTING_BYTES_MAX;
+            return Err(ArgumentError::TooLong {
+                name,
+                bytes,
+                bytes_max,
+            });
+        }
+        Ok(value)
+    }
+
+    /// Takes a user's value as compact JSON. `null` counts as a value.
+    pub async fn json(&mut self, name: &'static str) -> Option<Arc<RawValue>> {
+        let raw = match raw_json::unwrap(self.take(name)?) {
+            Ok(json) => {
+                let bytes = json.len();
+                let convert =
+                    move || RawValue::from_string(raw_json::compacted(json)).map(Arc::from);
+                offload::run(&self.caller.owner, bytes, convert).await
+            }
+            Err(value) => to_raw_value(&value).map(Arc::from),
+        };
+        Some(raw.expect("the transport has checked the JSON"))
+    }
+
+    /// Takes a user's value as a tree, unless it is sure to exceed `bytes_max`. It is `null` if it is absent.
+    pub async fn tree(
+        &mut self,
+        name: &'static str,
+        bytes_max: usize,
+    ) -> Result<Value, ArgumentError> {
+        let json = match raw_json::unwrap(self.take(name).unwrap_or_default()) {
+            Ok(json) => json,
+            Err(value) => return Ok(value),
+        };
+        let parsed = offload::run(&self.caller.owner, json.len(), move || {
+            check_before_parsing(&json, bytes_max).map_err(|error| error.to_string())?;
+            serde_json::from_str(&json).map_err(|error| error.to_string())
+        });
+        parsed
+            .await
+            .map_err(|reason| ArgumentError::Invalid { name, reason })
+    }
+
     /// Takes a string. `null` counts as absent.
     pub fn text(&mut self, name: &'static str) -> Result<Option<String>, ArgumentError> {
-        match self.any(name) {
-            None | Some(Value::Null) => Ok(None),
-            Some(Value::String(text)) => Ok(Some(text)),
-            Some(other) => Err(wrong_type(name, "a string", &other)),
-        }
+        self.typed(name, "a string")
     }
 
     /// Takes an array of strings. `null` counts as absent.
     pub fn texts(&mut self, name: &'static str) -> Result<Option<Vec<String>>, ArgumentError> {
-        match self.any(name) {
-            None | Some(Value::Null) => Ok(None),
-            Some(value) => match serde_json::from_value(value.clone()) {
-                Ok(texts) => Ok(Some(texts)),
-                Err(_) => Err(wrong_type(name, "an array of strings", &value)),
-            },
+        self.typed(name, "an array of strings")
+    }
+
+    /// Takes a value of the type that `expected` describes. `null` counts as absent.
+    pub fn typed<T: DeserializeOwned>(
+        &mut self,
+        name: &'static str,
+        expected: &'static str,
+    ) -> Result<Option<T>, ArgumentError> {
+        let Some(value) = self.setting(name)? else {
+            return Ok(None);
+        };
+        let typed = parse(&value).map_err(|_| wrong_type(name, expected, &value));
+        typed.map(Some)
+    }
+
+    /// Takes a required string of any length, such as code.
+    pub async fn long_text(&mut self, name: &'static str) -> Result<String, ArgumentError> {
+        let json = self.values.get(name).and_then(raw_json::text);
+        if json.is_some_and(|json| json.starts_with('"')) {
+            self.bulk(name).await
+        } else {
+            self.required_text(name)
         }
     }
 
@@ -146,8 +229,8 @@ impl Arguments {
 
     /// Takes a boolean, which is false if it is absent or `null`.
     pub fn flag(&mut self, name: &'static str) -> Result<bool, ArgumentError> {
-        match self.any(name) {
-            None | Some(Value::Null) => Ok(false),
+        match self.setting(name)? {
+            None => Ok(false),
             Some(Value::Bool(value)) => Ok(value),
             Some(Value::String(text)) if text == "true" || text == "false" => Ok(text == "true"),
             Some(other) => Err(wrong_type(name, "true or false", &other)),
@@ -159,18 +242,28 @@ impl Arguments {
         &mut self,
         name: &'static str,
     ) -> Result<T, ArgumentError> {
-        let Some(value) = self.any(name).filter(|it| !it.is_null()) else {
+        let value = self.setting(name)?;
+        value.map_or_else(|| Ok(T::default()), |value| parse_collection(name, &value))
+    }
+
+    /// Like [`Self::collection`], for data of any size, such as files.
+    pub async fn bulk<T: DeserializeOwned + Default + Send + 'static>(
+        &mut self,
+        name: &'static str,
+    ) -> Result<T, ArgumentError> {
+        let Some(value) = self.take(name).filter(|value| !value.is_null()) else {
             return Ok(T::default());
         };
-        serde_json::from_value(value).map_err(|error| ArgumentError::Invalid {
-            name,
-            reason: error.to_string(),
+        let bytes = raw_json::text(&value).map_or(0, str::len);
+        offload::run(&self.caller.owner, bytes, move || {
+            parse_collection(name, &value)
         })
+        .await
     }
 
     /// Takes an integer that may be negative. `null` counts as absent.
     pub fn signed_number(&mut self, name: &'static str) -> Result<Option<i64>, ArgumentError> {
-        let Some(value) = self.any(name).filter(|it| !it.is_null()) else {
+        let Some(value) = self.setting(name)? else {
             return Ok(None);
         };
         let number = match &value {
@@ -212,8 +305,8 @@ impl Arguments {
 
     /// Takes a non-negative integer. `null` counts as absent.
     pub fn number(&mut self, name: &'static str) -> Result<Option<u64>, ArgumentError> {
-        match self.any(name) {
-            None | Some(Value::Null) => Ok(None),
+        match self.setting(name)? {
+            None => Ok(None),
             Some(value) => match as_unsigned(&value) {
                 Some(number) => Ok(Some(number)),
                 None => Err(wrong_type(name, "a non-negative integer", &value)),
@@ -248,6 +341,30 @@ impl Arguments {
     }
 }
 
+/// The entries of raw JSON are counted while they are read.
+fn parse<T: DeserializeOwned>(value: &Value) -> serde_json::Result<T> {
+    match raw_json::text(value) {
+        Some(json) => serde_json::from_str(json).map(|Lenient(parsed)| parsed),
+        None => T::deserialize(value),
+    }
+}
+
+fn parse_collection<T: DeserializeOwned>(
+    name: &'static str,
+    value: &Value,
+) -> Result<T, ArgumentError> {
+    parse(value).map_err(|error| ArgumentError::Invalid {
+        name,
+        reason: error_message(error.to_string()),
+    })
+}
+
+/// Reads a name or a list of names without taking it. Returns `None` if it is invalid or too large.
+pub(in crate::mcp) fn parse_argument<T: DeserializeOwned>(value: &Value) -> Option<T> {
+    let bytes = raw_json::text(value).map_or(0, str::len);
+    (bytes <= SETTING_BYTES_MAX).then(|| parse(value).ok())?
+}
+
 /// JSON Schema counts 3.0 as an integer, and some models write `"3"`.
 fn as_unsigned(value: &Value) -> Option<u64> {
     match value {
@@ -263,6 +380,7 @@ pub(super) fn wrong_type(
     expected: &'static str,
     given: &Value,
 ) -> ArgumentError {
+    let json = raw_json::text(given).unwrap_or("{");
     let given = match given {
         Value::Null => "null".to_owned(),
         Value::Bool(value) => value.to_string(),
@@ -270,7 +388,12 @@ pub(super) fn wrong_type(
         Value::String(text) if text.len() <= 40 => format!("the string {text:?}"),
         Value::String(text) => format!("a string of {} bytes", text.len()),
         Value::Array(_) => "an array".to_owned(),
-        Value::Object(_) => "an object".to_owned(),
+        Value::Object(_) => match json.as_bytes().first() {
+            Some(b'{') => "an object".to_owned(),
+            Some(b'[') => "an array".to_owned(),
+            Some(b'"') => format!("a string of {} bytes", json.len() - 2),
+            _ => format!("a number of {} digits", json.len()),
+        },
     };
     ArgumentError::Kind {
         name,
@@ -295,10 +418,33 @@ mod tests {
         assert_eq!(given.required_text("a"), Ok("x".into()));
         assert_eq!(given.number("b"), Ok(Some(3)));
         assert_eq!(given.number("c"), Ok(None));
-        assert_eq!(given.any("d"), Some(Value::Null));
-        assert_eq!(given.any("e"), None);
+        assert_eq!(given.take("d"), Some(Value::Null));
+        assert_eq!(given.take("e"), None);
         assert_eq!(given.number("f"), Ok(Some(30)));
         assert_eq!(given.finish(), Ok(()));
+    }
+
+    #[tokio::test]
+    async fn raw_arguments_are_read_like_trees() {
+        let raw = |json: &str| raw_json::wrap(json.to_owned());
+        let long = format!("\"{}\"", "x".repeat(SETTING_BYTES_MAX));
+        let mut given = arguments(json!({
+            "a": raw(r#"{ "b": "\u00e9" }"#), "b": raw(&long), "c": raw(&long), "d": raw(r#"["x"]"#),
+            "e": raw("[1]"), "f": raw("[1, 2, 3]"),
+        }));
+        assert_eq!(given.json("a").await.unwrap().get(), r#"{"b":"é"}"#);
+        assert_eq!(given.long_text("b").await.unwrap().len(), SETTING_BYTES_MAX);
+        assert!(matches!(
+            given.text("c"),
+            Err(ArgumentError::TooLong { .. })
+        ));
+        assert_eq!(given.texts("d"), Ok(Some(vec!["x".to_owned()])));
+        let error = given.long_text("e").await.unwrap_err().to_string();
+        assert_eq!(
+            error,
+            "the argument `e` must be a string, but it is an array"
+        );
+        assert!(given.tree("f", 4).await.is_err());
     }
 
     #[test]

@@ -96,16 +96,16 @@ pub(super) async fn call(
     mut arguments: Arguments,
     listener: CallNotifier,
 ) -> Result<CallToolResult, ToolError> {
-    let code = arguments.required_text("command")?;
+    let code = arguments.long_text("command").await?;
     let session = arguments.text("session")?;
     let template = arguments.text("template")?;
     let timeout_ms = arguments.number("timeout_ms")?;
     let output_bytes = arguments.number("output_bytes")?;
     let wait_ms = arguments.number_up_to("wait_ms", WAIT_MS_MAX)?;
     let idempotency_key = arguments.text("idempotency_key")?;
-    let files = run::files(&mut arguments)?;
+    let files = run::files(&mut arguments).await?;
     let script = ScriptOptions {
-        stdin: arguments.collection("stdin")?,
+        stdin: arguments.bulk("stdin").await?,
         env: arguments.collection("env")?,
         cwd: arguments.text("cwd")?,
         separate_output: arguments.flag("separate_output")?,

@@ -21,6 +21,7 @@ mod tool_search;
 
 use ::agents::code_tool::{Features, Permissions, run_js_description, run_python_description};
 pub(super) use annotations::is_read_only;
+pub(super) use arguments::parse_argument;
 use arguments::{Arguments, wrong_type};
 use common::caller::Caller;
 use common::config::RunConfig;
@@ -37,6 +38,7 @@ use wire::LanguageName;
 
 use super::console::CallNotifier;
 use super::error::ToolError;
+use super::reply_room::UNKNOWN_REPLY_BYTES;
 use super::schemas;
 
 /// The tools that this node offers.
@@ -60,6 +62,14 @@ pub(super) fn names() -> Vec<String> {
         .chain(agents::definitions())
         .map(|definition| definition.tool.name.into_owned())
         .collect()
+}
+
+/// The room that a call takes in the budget before it starts, because its tool reads stored data in bulk.
+pub(super) fn reserved_bytes(tool: &str) -> usize {
+    match tool {
+        "tag_list" | "session_log" => UNKNOWN_REPLY_BYTES,
+        _ => 0,
+    }
 }
 
 impl Tools {
@@ -233,7 +243,7 @@ impl Tools {
 ///
 /// # Errors
 /// Fails if an argument is missing, unknown or invalid.
-pub(super) fn run_request(
+pub(super) async fn run_request(
     tool: &str,
     caller: &Caller,
     arguments: Option<JsonObject>,
@@ -244,7 +254,7 @@ pub(super) fn run_request(
         sessions::with_default_run_session(arguments, session),
     );
     let wait_ms = arguments.number_up_to("wait_ms", definitions::WAIT_MS_MAX)?;
-    let mut request = run::request_with_files(&mut arguments)?;
+    let mut request = run::request_with_files(&mut arguments).await?;
     if tool == python::NAME {
         if !matches!(request.language, Language::Auto | Language::Python) {
             let given = serde_json::json!(LanguageName::from(request.language));

@@ -9,12 +9,13 @@ use rmcp::model::{CallToolResult, ContentBlock};
 use runs::run::{Execution, Status};
 use runs::workspace::{FileContents, RunAttachments};
 use serde::Serialize;
-use serde_json::Value;
 use serde_json::value::RawValue;
+use serde_json::{Map, Value};
 use wire::{ChangedFileBody, ExecutionBody};
 
 use super::attachments;
-use crate::mcp::{client_view, replies, resources};
+use crate::mcp::raw_json::{Skipped, TREE_BYTES_MAX};
+use crate::mcp::{client_view, raw_json, replies, resources};
 
 /// Maximum size of a result or output in the structured content. Many clients give the model the structured content
 /// instead of the text, so it needs a limit too.
@@ -141,13 +142,13 @@ pub(super) fn fits(result: &RawValue) -> bool {
 
 /// Whether JSON parsers accept a value inside the levels that a reply adds around it.
 pub(super) fn is_parsable(value: &RawValue) -> bool {
-    json_text::parse::<Value>(&format!("[[[[[[{}]]]]]]", value.get())).is_ok()
+    json_text::parse::<Skipped>(&format!("[[[[[[{}]]]]]]", value.get())).is_ok()
 }
 
 /// Builds a reply from a text and its structured content.
 pub(super) fn of_body(text: String, body: &impl Serialize) -> CallToolResult {
     let mut result = CallToolResult::success(vec![ContentBlock::text(text)]);
-    result.structured_content = Some(json_of(body));
+    result.structured_content = Some(shallow_json_of(body));
     result
 }
 
@@ -162,10 +163,29 @@ pub(super) fn with_notes(
     result
 }
 
-fn json_of(body: &impl Serialize) -> Value {
-    // `to_value` rounds large integers in raw JSON and rejects its lone surrogates, but allows deeper nesting.
+/// Like [`json_of`], for a body of any size. The long members of a large one stay raw JSON.
+fn shallow_json_of(body: &impl Serialize) -> Value {
     let json = serde_json::to_string(body).expect("a reply is serializable");
-    let value = json_text::parse(&json).or_else(|_| serde_json::to_value(body));
+    if json.len() <= STRUCTURED_BYTES_MAX {
+        return tree_of(&json, body);
+    }
+    let mut members = Map::new();
+    raw_json::for_each_member(&json_text::for_serde(&json), &mut |name, json| {
+        let tree = (json.len() <= TREE_BYTES_MAX).then(|| serde_json::from_str(json).ok());
+        let raw = || raw_json::wrap(raw_json::compact(json).into_owned());
+        members.insert(name.to_owned(), tree.flatten().unwrap_or_else(raw));
+    });
+    Value::Object(members)
+}
+
+fn json_of(body: &impl Serialize) -> Value {
+    let json = serde_json::to_string(body).expect("a reply is serializable");
+    tree_of(&json, body)
+}
+
+fn tree_of(json: &str, body: &impl Serialize) -> Value {
+    // `to_value` rounds large integers in raw JSON and rejects its lone surrogates, but allows deeper nesting.
+    let value = json_text::parse(json).or_else(|_| serde_json::to_value(body));
     value.expect("callers remove raw JSON that cannot be parsed")
 }
 
@@ -302,6 +322,17 @@ mod tests {
         let structured = result.structured_content.unwrap();
         assert_eq!(structured.get("result"), None);
         assert_eq!(structured["result_truncated"], true);
+    }
+
+    #[test]
+    fn the_long_members_of_a_large_body_stay_raw() {
+        let rows = RawValue::from_string(format!("[{}\n0]", "0, ".repeat(20_000))).unwrap();
+        let body =
+            std::collections::BTreeMap::from([("a", to_raw_value(&[1]).unwrap()), ("b", rows)]);
+        let structured = of_body(String::new(), &body).structured_content.unwrap();
+        assert_eq!(structured["a"], json!([1]));
+        let compact = json!(vec![0; 20_001]).to_string();
+        assert!(raw_json::text(&structured["b"]) == Some(compact.as_str()));
     }
 
     #[test]

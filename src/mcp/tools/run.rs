@@ -9,7 +9,6 @@ use rmcp::model::CallToolResult;
 use runs::executions::Executions;
 use runs::run::{Allowlists, Execution, ExecutionId, ExecutionRequest, Language, RoutingState};
 use runs::workspace::RunFileRequest;
-use serde_json::value::to_raw_value;
 use wire::{UniqueFiles, ValidationError, target, template};
 
 use super::arguments::{ArgumentError, Arguments, wrong_type};
@@ -69,7 +68,7 @@ pub(super) async fn start(
     config: &RunConfig,
     mut arguments: Arguments,
 ) -> Result<CallToolResult, ToolError> {
-    let mut request = request_with_files(&mut arguments)?;
+    let mut request = request_with_files(&mut arguments).await?;
     request.allows_repeat = arguments.caller.repeat.is_allowed()?;
     let timeout_ms = &mut request.options.limits.timeout_ms;
     timeout_ms.get_or_insert(config.limits.timeout_ms.max);
@@ -97,10 +96,12 @@ async fn follow(
 }
 
 /// Takes the arguments `files` and `return_files`.
-pub(super) fn files(arguments: &mut Arguments) -> Result<Option<Arc<RunFileRequest>>, ToolError> {
+pub(super) async fn files(
+    arguments: &mut Arguments,
+) -> Result<Option<Arc<RunFileRequest>>, ToolError> {
     let files = RunFileRequest {
-        inline: arguments.collection::<UniqueFiles>("files")?.0,
-        returned: arguments.collection("return_files")?,
+        inline: arguments.bulk::<UniqueFiles>("files").await?.0,
+        returned: arguments.bulk("return_files").await?,
         accepts_links: true,
         ..RunFileRequest::default()
     };
@@ -108,23 +109,13 @@ pub(super) fn files(arguments: &mut Arguments) -> Result<Option<Arc<RunFileReque
     Ok(has_files.then(|| Arc::new(files)))
 }
 
-pub(super) fn request_with_files(arguments: &mut Arguments) -> Result<ExecutionRequest, ToolError> {
-    Ok(ExecutionRequest {
-        files: files(arguments)?,
-        ..request(arguments)?
-    })
-}
-
-fn request(arguments: &mut Arguments) -> Result<ExecutionRequest, ToolError> {
-    let code = arguments.required_text("code")?;
+pub(super) async fn request_with_files(
+    arguments: &mut Arguments,
+) -> Result<ExecutionRequest, ToolError> {
+    let files = files(arguments).await?;
+    let code = arguments.long_text("code").await?;
     let language = language(arguments.text("language")?)?;
-    let input = match arguments.any("input") {
-        None => None,
-        Some(value) => {
-            let raw = to_raw_value(&value).expect("a JSON value is serializable");
-            Some(Arc::from(raw))
-        }
-    };
+    let input = arguments.json("input").await;
     let limits = run_options::limits(arguments)?;
     let (session, heap) = (arguments.text("session")?, arguments.text("heap")?);
     let template = template(arguments.text("template")?, heap.as_deref())?;
@@ -137,6 +128,7 @@ fn request(arguments: &mut Arguments) -> Result<ExecutionRequest, ToolError> {
         code,
         language,
         input,
+        files,
         target,
         template,
         options,
@@ -164,6 +156,7 @@ fn language(name: Option<String>) -> Result<Language, ArgumentError> {
 mod tests {
     use agents::code_tool::Features;
     use base::names::Name;
+    use futures::FutureExt as _;
     use serde_json::{Value, json};
     use sessions::Target;
 
@@ -172,7 +165,8 @@ mod tests {
 
     fn parse(value: Value) -> Result<ExecutionRequest, String> {
         let mut arguments = Arguments::new(&Caller::anonymous_admin(), value.as_object().cloned());
-        request_with_files(&mut arguments).map_err(|error| error.text)
+        let request = request_with_files(&mut arguments).now_or_never();
+        request.unwrap().map_err(|error| error.text)
     }
 
     #[test]

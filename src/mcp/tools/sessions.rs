@@ -2,6 +2,7 @@
 
 use agents::code_tool::result_text;
 use common::caller::Caller;
+use common::offload;
 use common::util::shorten::one_line;
 use rmcp::model::{CallToolResult, JsonObject};
 use serde_json::{Value, json};
@@ -176,7 +177,16 @@ async fn log(sessions: &Sessions, mut arguments: Arguments) -> Result<CallToolRe
     arguments.finish()?;
     let limit = usize::try_from(limit.unwrap_or(LOG_DEFAULT)).unwrap_or(usize::MAX);
     let page = sessions.log(&arguments.caller, &session, from, limit);
-    let mut body = CommitListBody::try_from(page.await?)?;
+    let page = page.await?;
+    let commits = page.commits.iter();
+    let bytes = commits
+        .map(|commit| commit.code.len() + commit.reply.len())
+        .sum();
+    let render = move || CommitListBody::try_from(page).map(log_reply);
+    Ok(offload::run(&arguments.caller.owner, bytes, render).await?)
+}
+
+fn log_reply(mut body: CommitListBody) -> CallToolResult {
     let mut lines: Vec<_> = body.commits.iter().map(commit_text).collect();
     for commit in &mut body.commits {
         // Large or deeply nested values are only available through the HTTP API.
@@ -189,7 +199,7 @@ async fn log(sessions: &Sessions, mut arguments: Arguments) -> Result<CallToolRe
     if let Some(next) = &body.next_cursor {
         lines.push(format!("[more: from {next}]"));
     }
-    Ok(reply::of_body(lines.join("\n"), &body))
+    reply::of_body(lines.join("\n"), &body)
 }
 
 fn commit_text(commit: &CommitBody) -> String {

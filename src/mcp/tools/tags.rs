@@ -1,7 +1,6 @@
 //! The tag tools. Tags are small values that agents share across the cluster.
 
-use std::sync::Arc;
-
+use common::offload;
 use rmcp::model::CallToolResult;
 use serde_json::json;
 use serde_json::value::to_raw_value;
@@ -75,10 +74,8 @@ pub(super) async fn put(
     mut arguments: Arguments,
 ) -> Result<CallToolResult, ToolError> {
     let name = arguments.required_text("name")?;
-    let value = arguments.any("value");
-    let value = value.map(|value| to_raw_value(&value).expect("a JSON value is serializable"));
     let body = PutTagBody {
-        value: value.map(Arc::from),
+        value: arguments.json("value").await,
         heap: arguments.text("heap")?,
         if_version: arguments.number("if_version")?,
     };
@@ -140,7 +137,12 @@ pub(super) async fn list(
         after: after.as_deref(),
     };
     let page = tags.list(&arguments.caller, filter, limit, Freshness::Newest);
-    let mut body = TagListBody::from(page.await?);
+    let body = TagListBody::from(page.await?);
+    let bytes = body.tags.iter().map(|tag| tag.value.get().len()).sum();
+    Ok(offload::run(&arguments.caller.owner, bytes, move || list_reply(body)).await)
+}
+
+fn list_reply(mut body: TagListBody) -> CallToolResult {
     let mut lines: Vec<_> = body
         .tags
         .iter()
@@ -161,7 +163,9 @@ pub(super) async fn list(
         lines.push(format!("[more: cursor {next}]"));
     }
     body.tags.iter_mut().for_each(quote_unparsable_value);
-    Ok(reply::of_body(lines.join("\n"), &body))
+    let text = lines.join("\n");
+    drop(lines);
+    reply::of_body(text, &body)
 }
 
 /// Deletes a tag.

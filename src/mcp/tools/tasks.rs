@@ -152,7 +152,7 @@ async fn create(tasks: &Tasks, mut arguments: Arguments) -> Result<CallToolResul
         ..NewTaskBody::default()
     };
     let mut task = own.into_task(&arguments.caller)?;
-    task.request = run::request_with_files(&mut arguments)?;
+    task.request = run::request_with_files(&mut arguments).await?;
     let created = tasks.create(&arguments.caller, task).await?;
     Ok(task_reply::of_task(created.task))
 }
@@ -219,7 +219,7 @@ async fn signal(tasks: &Tasks, mut arguments: Arguments) -> Result<CallToolResul
     let signal = Signal {
         name: arguments.required_text("name")?,
         question: arguments.parsed("question")?,
-        value: Some(arguments.any("value").unwrap_or_default()),
+        value: Some(arguments.tree("value", Signal::BYTES_MAX).await?),
         key: None,
     };
     arguments.finish()?;
@@ -237,9 +237,6 @@ async fn signal(tasks: &Tasks, mut arguments: Arguments) -> Result<CallToolResul
 }
 
 fn labels(arguments: &mut Arguments) -> Result<BTreeMap<String, String>, ToolError> {
-    let Some(value) = arguments.any("labels") else {
-        return Ok(BTreeMap::new());
-    };
-    let labels = serde_json::from_value(value.clone());
-    Ok(labels.map_err(|_| wrong_type("labels", "an object with string values", &value))?)
+    let labels = arguments.typed("labels", "an object with string values")?;
+    Ok(labels.unwrap_or_default())
 }

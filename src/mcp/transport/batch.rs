@@ -1,96 +1,96 @@
 //! JSON-RPC batches, which protocol version 2025-03-26 allows and later versions removed.
 
+use std::convert::Infallible;
+
 use axum::body::{Body, Bytes, to_bytes};
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use futures::{Stream, StreamExt};
-use rmcp::model::ErrorData;
-use serde_json::value::RawValue;
+use futures::future::BoxFuture;
+use futures::{StreamExt, stream};
 
-use super::envelope::error_reply;
-
-/// Maximum number of messages per batch.
-const MESSAGES_MAX: usize = 100;
 /// Number of messages of a batch that are handled concurrently.
 const CONCURRENCY: usize = 8;
 /// Maximum size of one response. The handler already limits it.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
 
-/// Splits a batch into its messages. Fails if the batch is invalid JSON, empty or too large.
-pub(super) fn messages(body: &Bytes) -> Result<Vec<Bytes>, ErrorData> {
-    let messages: Vec<&RawValue> = serde_json::from_slice(body).map_err(|error| {
-        ErrorData::parse_error(format!("the body is not valid JSON: {error}"), None)
-    })?;
-    match messages.len() {
-        0 => Err(ErrorData::invalid_request("the batch is empty", None)),
-        1..=MESSAGES_MAX => {
-            let messages = messages.into_iter();
-            Ok(messages
-                .map(|message| body.slice_ref(message.get().as_bytes()))
-                .collect())
-        }
-        more => {
-            let message =
-                format!("the batch has {more} messages; at most {MESSAGES_MAX} are allowed");
-            Err(ErrorData::invalid_request(message, None))
-        }
-    }
+/// The response to one message of a batch.
+pub(super) enum Answer {
+    /// It is prepared while earlier ones are.
+    Concurrent(BoxFuture<'static, Response>),
+    /// It is prepared once the earlier ones have been sent. Otherwise it could take the room that they wait for.
+    InTurn(BoxFuture<'static, Response>),
 }
 
-/// Combines the responses into one JSON array. Notifications have no response.
-pub(super) async fn reply(answers: impl Stream<Item = impl Future<Output = Response>>) -> Response {
-    let answers: Vec<_> = answers
-        .buffered(CONCURRENCY)
-        .then(message_in)
-        .collect()
-        .await;
-    let answers: Vec<_> = answers.into_iter().flatten().collect();
-    if answers.is_empty() {
+/// Sends the responses as one JSON array, each as soon as it is its turn. Notifications have no response.
+pub(super) async fn reply(answers: Vec<Answer>) -> Response {
+    let prepared = stream::iter(answers).map(prepare).buffered(CONCURRENCY);
+    let mut messages = prepared.filter_map(message_of).boxed();
+    let Some(first) = messages.next().await else {
         return StatusCode::ACCEPTED.into_response();
-    }
-    let mut body = vec![b'['];
-    body.extend(answers.join(&b','));
-    body.push(b']');
+    };
+    let rest = messages.flat_map(|message| stream::iter([Bytes::from(","), message]));
+    let chunks = stream::iter([Bytes::from("["), first])
+        .chain(rest)
+        .chain(stream::iter([Bytes::from("]")]));
+    let body = Body::from_stream(chunks.map(Ok::<_, Infallible>));
+    // Like an event stream, the body must not be buffered by proxies, and ends when its key is revoked.
+    let unbuffered = (HeaderName::from_static("x-accel-buffering"), "no");
     (
-        [(header::CONTENT_TYPE, "application/json")],
-        Body::from(body),
+        [(header::CONTENT_TYPE, "application/json"), unbuffered],
+        body,
     )
         .into_response()
 }
 
-async fn message_in(answer: Response) -> Option<Bytes> {
-    let body = to_bytes(answer.into_body(), ANSWER_BYTES_MAX).await.ok()?;
-    (body.first() == Some(&b'{')).then_some(body)
+async fn prepare(answer: Answer) -> Answer {
+    match answer {
+        Answer::Concurrent(response) => {
+            Answer::InTurn(Box::pin(std::future::ready(response.await)))
+        }
+        in_turn => in_turn,
+    }
 }
 
-/// Builds the reply to an invalid batch.
-pub(super) fn refused(error: ErrorData) -> Response {
-    error_reply(StatusCode::BAD_REQUEST, None, error)
+async fn message_of(answer: Answer) -> Option<Bytes> {
+    let (Answer::Concurrent(response) | Answer::InTurn(response)) = answer;
+    let body = to_bytes(response.await.into_body(), ANSWER_BYTES_MAX)
+        .await
+        .ok()?;
+    (body.first() == Some(&b'{')).then_some(body)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering};
+
     use super::*;
 
-    #[test]
-    fn splits_batch() {
-        let body = Bytes::from_static(br#" [{"id":1}, {"id": 2}]"#);
-        let parts = messages(&body).unwrap();
-        assert_eq!(parts, [r#"{"id":1}"#, r#"{"id": 2}"#]);
-        let many = format!("[{}0]", "0,".repeat(MESSAGES_MAX));
-        for wrong in ["[]", "[{}", &many] {
-            assert!(messages(&wrong.to_owned().into()).is_err(), "{wrong}");
-        }
+    fn answer(body: &'static str) -> Answer {
+        Answer::Concurrent(Box::pin(async move { body.into_response() }))
     }
 
     #[tokio::test]
     async fn combines_responses() {
-        let answer = |body: &'static str| async move { body.into_response() };
-        let answers = [answer("{\"id\":1}"), answer(""), answer("{\"id\":2}")];
-        let reply = reply(futures::stream::iter(answers)).await;
-        let body = to_bytes(reply.into_body(), 100).await.unwrap();
-        assert_eq!(body, "[{\"id\":1},{\"id\":2}]");
-        let nothing = super::reply(futures::stream::iter([answer("")])).await;
-        assert_eq!(nothing.status(), StatusCode::ACCEPTED);
+        let answers = vec![answer("{\"id\":1}"), answer(""), answer("{\"id\":2}")];
+        let body = to_bytes(reply(answers).await.into_body(), 100).await;
+        assert_eq!(body.unwrap(), "[{\"id\":1},{\"id\":2}]");
+        assert_eq!(reply(vec![answer("")]).await.status(), StatusCode::ACCEPTED);
+    }
+
+    #[tokio::test]
+    async fn an_answer_in_turn_waits_until_the_earlier_ones_are_read() {
+        let has_begun = Arc::new(AtomicBool::new(false));
+        let flag = Arc::clone(&has_begun);
+        let second = Answer::InTurn(Box::pin(async move {
+            flag.store(true, Ordering::SeqCst);
+            "{}".into_response()
+        }));
+        let body = reply(vec![answer("{}"), second]).await.into_body();
+        let mut chunks = body.into_data_stream();
+        for (text, expected) in [("[", false), ("{}", false), (",", true)] {
+            assert_eq!(chunks.next().await.unwrap().unwrap(), text);
+            assert_eq!(has_begun.load(Ordering::SeqCst), expected, "{text}");
+        }
     }
 }

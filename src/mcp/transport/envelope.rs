@@ -2,25 +2,23 @@
 
 use std::borrow::Cow;
 
-use axum::body::{Body, Bytes, to_bytes};
-use axum::http::{StatusCode, header};
+use axum::body::Body;
+use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
-use common::hint::{HintName, Reader};
-use common::util::{json_text, reserved_key, shorten, text};
+use common::byte_budget::OverBudget;
+use common::util::shorten;
 use rmcp::model::{ErrorData, JsonRpcError, RequestId};
 use serde::Deserialize;
 use serde_json::error::Category;
-use wire::{JsonKind, check_names};
 
-/// The deepest nesting that `serde_json` parses.
-const DEPTH_MAX: usize = 127;
+use crate::mcp::error::error_data;
 
 /// The two fields of a JSON-RPC message that a transport needs.
 ///
 /// The SDK answers an unreadable body with 415 and plain text, which a client cannot match to its request. Parsing the
 /// envelope first lets the transport return a JSON-RPC error instead.
 #[derive(Debug, Deserialize)]
-pub(in crate::mcp) struct Envelope<'a> {
+pub(super) struct Envelope<'a> {
     /// The method; absent in replies.
     #[serde(borrow, default)]
     pub method: Option<Cow<'a, str>>,
@@ -33,19 +31,14 @@ impl<'a> Envelope<'a> {
     /// Parses the envelope. Fails on a batch, invalid JSON or JSON of the wrong shape.
     pub fn parse(body: &'a [u8]) -> Result<Self, ErrorData> {
         if is_batch(body) {
-            return Err(ErrorData::invalid_request(
-                "batches are not supported; send each message in a separate request",
-                None,
-            ));
+            return Err(no_batches());
         }
         serde_json::from_slice(body).map_err(|error| match error.classify() {
             Category::Data => {
                 let message = format!("not a JSON-RPC message: {error}");
                 ErrorData::invalid_request(shorten::error_message(message), None)
             }
-            Category::Syntax | Category::Eof | Category::Io => {
-                ErrorData::parse_error(format!("the body is not valid JSON: {error}"), None)
-            }
+            Category::Syntax | Category::Eof | Category::Io => parse_error(&error),
         })
     }
 }
@@ -70,72 +63,17 @@ pub(in crate::mcp) fn cancelled_id(body: &[u8]) -> Option<RequestId> {
     Some(cancelled.params.request_id)
 }
 
-/// Reads the whole body and converts it to UTF-8 that the SDK parses without loss.
-///
-/// On failure, returns the error reply to send.
-pub(super) async fn read_utf8_body(body: Body, bytes_max: usize) -> Result<Bytes, Box<Response>> {
-    let body = to_bytes(body, bytes_max).await.map_err(|_| {
-        let message = format!(
-            "the body is incomplete or exceeds this server's limit of {bytes_max} bytes: {}",
-            Reader::Model.hint(&HintName::SendLess.into())
-        );
-        let error = ErrorData::invalid_request(message, None);
-        Box::new(error_reply(StatusCode::PAYLOAD_TOO_LARGE, None, error))
-    })?;
-    let decoded = text::decode(&body);
-    if let Ok(text) = &decoded
-        && let Err((id, error)) = require_valid_names(text)
-    {
-        return Err(Box::new(error_reply(StatusCode::BAD_REQUEST, id, error)));
-    }
-    match decoded {
-        Ok(Cow::Borrowed(text)) => Ok(match json_text::for_serde(text) {
-            Cow::Borrowed(text) => body.slice_ref(text.as_bytes()),
-            Cow::Owned(text) => text.into(),
-        }),
-        Ok(Cow::Owned(text)) => Ok(json_text::for_serde(&text).into_owned().into()),
-        Err(error) => {
-            let error = ErrorData::parse_error(format!("cannot decode the body: {error}"), None);
-            Err(Box::new(error_reply(StatusCode::BAD_REQUEST, None, error)))
-        }
-    }
+/// Returns the error for a body that is not JSON.
+pub(super) fn parse_error(error: &serde_json::Error) -> ErrorData {
+    ErrorData::parse_error(format!("the body is not valid JSON: {error}"), None)
 }
 
-/// Refuses a message that is too deep for the SDK, has the reserved key, or whose names would lose a lone surrogate.
-/// The error carries the request id, if known.
-pub(super) fn require_valid_names(text: &str) -> Result<(), (Option<RequestId>, ErrorData)> {
-    let refusal = |message: String| {
-        let text = json_text::for_serde(text);
-        let id = Envelope::parse(text.as_bytes())
-            .ok()
-            .and_then(|envelope| envelope.id);
-        (
-            id,
-            ErrorData::invalid_params(shorten::error_message(message), None),
-        )
-    };
-    if is_too_deep(text.as_bytes()) {
-        return Err(refusal(format!(
-            "the message is nested more than {DEPTH_MAX} levels deep; pass such a value as a string of JSON, and \
-             parse it in the code"
-        )));
-    }
-    reserved_key::check(text).map_err(|error| refusal(error.to_string()))?;
-    check_names(text, JsonKind::McpMessage).map_err(|error| refusal(error.to_string()))
-}
-
-fn is_too_deep(json: &[u8]) -> bool {
-    let (mut position, mut depth) = (0, 0_usize);
-    while let Some(byte) = json.get(position).filter(|_| depth <= DEPTH_MAX) {
-        position += 1;
-        match byte {
-            b'{' | b'[' => depth += 1,
-            b'}' | b']' => depth = depth.saturating_sub(1),
-            b'"' => position = json_text::string_end(json, position).unwrap_or(json.len()),
-            _ => {}
-        }
-    }
-    depth > DEPTH_MAX
+/// Returns the error for a batch where the protocol has none.
+pub(super) fn no_batches() -> ErrorData {
+    ErrorData::invalid_request(
+        "batches are not supported; send each message in a separate request",
+        None,
+    )
 }
 
 /// Returns the error for a body that is valid JSON but not a JSON-RPC message.
@@ -159,6 +97,14 @@ pub(in crate::mcp) fn error_reply(
         .header(header::CONTENT_TYPE, "application/json")
         .body(Body::from(body))
         .expect("status and header are valid")
+}
+
+/// Builds the HTTP response for a request that found no room in the budget.
+pub(super) fn overloaded_reply(id: Option<RequestId>, over: &OverBudget) -> Response {
+    let mut reply = error_reply(StatusCode::TOO_MANY_REQUESTS, id, error_data(over));
+    let retry_after = HeaderValue::from(over.retry_after_ms.div_ceil(1000));
+    reply.headers_mut().insert(header::RETRY_AFTER, retry_after);
+    reply
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::Response;
 use axum::routing::any;
+use common::byte_budget::Hold;
 use common::caller::Caller;
 use common::util::media_type::essence;
 use rmcp::ServerHandler;
@@ -22,17 +23,19 @@ use tokio::sync::mpsc;
 use tower::ServiceExt;
 
 use super::accept::{self, ReplyFormat};
+use super::batch::{self, Answer};
 use super::calls::{new_client_id, survive_disconnect, until_cancelled};
-use super::envelope::{
-    Envelope, cancelled_id, error_reply, is_batch, not_a_message, read_utf8_body,
-};
+use super::envelope::{cancelled_id, error_reply, no_batches, not_a_message, overloaded_reply};
 use super::event_id::EventId;
+use super::exchange::Exchange;
 use super::forms::{self, FormChannel};
+use super::intake::{self, Incoming, Message, Refusal};
 use super::keep_alive::stream_if_slow;
 use super::large_replies::{Patience, as_json_if_large};
+use super::reply_parts::ReplyParts;
 use super::resumption::{self, Opening, Recorder};
 use super::subscription::keep_task_ids;
-use super::{TransportOptions, batch};
+use super::{TransportOptions, request_body};
 
 /// The last protocol version that allows batches.
 const LAST_WITH_BATCHES: &str = "2025-03-26";
@@ -102,22 +105,43 @@ async fn answer<H: ServerHandler>(
         return endpoint.pass(request).await;
     }
     let (parts, body) = request.into_parts();
-    let body = match read_utf8_body(body, endpoint.options.body_bytes_max).await {
+    let caller = Caller::of_request(&parts);
+    let bytes_max = endpoint.options.body_bytes_max;
+    let body = match request_body::read(&caller.owner, body, bytes_max, 0).await {
         Ok(body) => body,
-        Err(refusal) => return *refusal,
+        Err(refusal) => return request_body::refused(StatusCode::PAYLOAD_TOO_LARGE, refusal),
     };
-    if !is_batch(&body) || version(&parts.headers) > LAST_WITH_BATCHES {
-        return endpoint.answer_one(parts, body, form).await;
-    }
-    let messages = match batch::messages(&body) {
-        Ok(messages) => messages,
-        Err(error) => return batch::refused(error),
+    let incoming = intake::read(&caller.owner, body).await;
+    let post = Post {
+        parts,
+        form,
+        request_bytes: caller.request_bytes.upgrade(),
+        reply_parts: ReplyParts::default(),
     };
-    let answers = messages.into_iter().map(|message| {
-        let (endpoint, parts) = (endpoint.clone(), parts.clone());
-        endpoint.answer_one(parts, message, ReplyFormat::Json)
-    });
-    batch::reply(futures::stream::iter(answers)).await
+    let reply_parts = post.reply_parts.clone();
+    let response = match incoming {
+        Ok(Incoming::One(message)) => endpoint.answer_one(post, message).await,
+        Ok(Incoming::Batch(_)) if version(&post.parts.headers) > LAST_WITH_BATCHES => {
+            error_reply(StatusCode::BAD_REQUEST, None, no_batches())
+        }
+        Ok(Incoming::Batch(messages)) => {
+            let answers = messages.into_iter();
+            let answers = answers.map(|message| endpoint.answer_in_batch(&post, message));
+            let answers = answers.collect();
+            batch::reply(answers).await
+        }
+        Err(refusal) => request_body::refused(StatusCode::BAD_REQUEST, refusal),
+    };
+    reply_parts.splice_response(response)
+}
+
+/// What the messages of one POST request share.
+#[derive(Clone)]
+struct Post {
+    parts: Parts,
+    form: ReplyFormat,
+    request_bytes: Hold,
+    reply_parts: ReplyParts,
 }
 
 async fn resume(options: &TransportOptions, parts: Parts) -> Response {
@@ -137,20 +161,54 @@ async fn resume(options: &TransportOptions, parts: Parts) -> Response {
 }
 
 impl<H: ServerHandler> Endpoint<H> {
-    async fn answer_one(self, parts: Parts, body: Bytes, form: ReplyFormat) -> Response {
-        let envelope = match Envelope::parse(&body) {
-            Ok(envelope) => envelope,
-            Err(error) => return error_reply(StatusCode::BAD_REQUEST, None, error),
+    fn answer_in_batch(&self, post: &Post, message: Result<Message, Refusal>) -> Answer {
+        let message = match message {
+            Ok(message) => message,
+            Err(refusal) => {
+                let refused = request_body::refused(StatusCode::BAD_REQUEST, refusal);
+                return Answer::InTurn(Box::pin(std::future::ready(refused)));
+            }
         };
-        let id = envelope.id;
-        if envelope.method.is_none()
+        let mut post = post.clone();
+        post.form = ReplyFormat::Json;
+        let reads_resource = message.method.as_deref() == Some("resources/read");
+        let response = Box::pin(self.clone().answer_one(post, message));
+        if reads_resource {
+            Answer::InTurn(response)
+        } else {
+            Answer::Concurrent(response)
+        }
+    }
+
+    async fn answer_one(self, post: Post, mut message: Message) -> Response {
+        let Post {
+            mut parts,
+            form,
+            request_bytes,
+            reply_parts,
+        } = post;
+        if message.method.is_some() && message.id.is_some() {
+            let owner = Caller::of_request(&parts).owner;
+            let share = (&self.options.budget, &owner);
+            match Exchange::open(share, &mut message, request_bytes, 0, &reply_parts).await {
+                Ok(exchange) => parts.extensions.insert(exchange),
+                Err(over) => return overloaded_reply(message.id, &over),
+            };
+        }
+        let Message {
+            json: body,
+            method,
+            id,
+            ..
+        } = message;
+        if method.is_none()
             && let Some(locator) = id.as_ref().and_then(forms::locator)
         {
             let owner = call_owner(&Caller::of_request(&parts));
-            return forms::deliver(&self.options.calls, owner, locator, body.clone()).await;
+            return forms::deliver(&self.options.calls, owner, locator, body).await;
         }
         let keep_alive = self.options.keep_alive;
-        let patience = match envelope.method.as_deref() {
+        let patience = match method.as_deref() {
             Some("tools/call") => {
                 let is_modern = version(&parts.headers) >= FIRST_WITH_CANCEL_ON_DISCONNECT;
                 Patience::for_call(&parts.headers, &body, is_modern, keep_alive)
@@ -158,7 +216,7 @@ impl<H: ServerHandler> Endpoint<H> {
             Some("subscriptions/listen") => Patience::Until(Duration::ZERO),
             _ => Patience::for_query(&parts.headers, keep_alive),
         };
-        let reply = match envelope.method.as_deref() {
+        let reply = match method.as_deref() {
             Some("tools/call") if (self.options.is_leaving)() => {
                 let error = ErrorData::internal_error(
                     "nothing ran: this node is shutting down; retry through another node",
@@ -168,7 +226,7 @@ impl<H: ServerHandler> Endpoint<H> {
             }
             Some("tools/call") if id.is_some() => {
                 let id = id.clone();
-                self.call(parts, body.clone(), id, form).await
+                self.call(parts, body, id, form, &reply_parts).await
             }
             Some("initialize") => {
                 let request = Request::from_parts(parts, Body::from(body.clone()));
@@ -187,22 +245,22 @@ impl<H: ServerHandler> Endpoint<H> {
                         .cancel_anywhere(&Caller::of_request(&parts), client, &key(&call))
                         .await;
                 }
-                let request = Request::from_parts(parts, Body::from(body.clone()));
+                let request = Request::from_parts(parts, Body::from(body));
                 self.pass_json(request, None).await
             }
             Some("subscriptions/listen") => {
-                let request = Request::from_parts(parts, Body::from(keep_task_ids(body.clone())));
+                let request = Request::from_parts(parts, Body::from(keep_task_ids(body)));
                 let mut response = self.pass_json(request, id.clone()).await;
                 response.extensions_mut().insert(OnExpiry::Close);
                 response
             }
             _ => {
-                let request = Request::from_parts(parts, Body::from(body.clone()));
+                let request = Request::from_parts(parts, Body::from(body));
                 self.pass_json(request, id.clone()).await
             }
         };
         match form {
-            ReplyFormat::Any => as_json_if_large(reply, id, patience).await,
+            ReplyFormat::Any => as_json_if_large(reply, id, patience, &reply_parts).await,
             ReplyFormat::Events => reply,
             ReplyFormat::Json => accept::as_json(reply, id).await,
         }
@@ -214,6 +272,7 @@ impl<H: ServerHandler> Endpoint<H> {
         body: Bytes,
         id: Option<RequestId>,
         form: ReplyFormat,
+        reply_parts: &ReplyParts,
     ) -> Response {
         let (quiet, every) = (self.options.quiet, self.options.keep_alive);
         // From this version on, a disconnect cancels the call.
@@ -254,6 +313,8 @@ impl<H: ServerHandler> Endpoint<H> {
                 .unwrap_or_default();
             Recorder {
                 writer: calls.open_stream(owner),
+                owner: Caller::of_request(&parts).owner,
+                reply_parts: reply_parts.clone(),
                 request,
                 forms,
                 cancelled,

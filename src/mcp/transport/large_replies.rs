@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout_at};
 use super::accept::{find_response, missing_reply};
 use super::envelope::Envelope;
 use super::keep_alive::is_event_stream;
+use super::reply_parts::ReplyParts;
 
 /// The Python SDK's limit, less a margin for the event's id.
 const EVENT_BYTES_MAX: usize = (1 << 20) - (8 << 10);
@@ -84,6 +85,7 @@ pub(super) async fn as_json_if_large(
     reply: Response,
     id: Option<RequestId>,
     patience: Patience,
+    reply_parts: &ReplyParts,
 ) -> Response {
     if !is_event_stream(&reply) {
         return reply;
@@ -92,7 +94,7 @@ pub(super) async fn as_json_if_large(
     let mut chunks = body.into_data_stream();
     let json = match patience {
         Patience::Unlimited => padded_json(chunks, id),
-        Patience::Until(wait) => match hold(&mut chunks, wait).await {
+        Patience::Until(wait) => match hold(&mut chunks, wait, reply_parts).await {
             Held::LargeResponse(response) => Body::from(response),
             Held::Events(events) => {
                 let body = Body::from_stream(stream::iter(events).chain(chunks));
@@ -114,7 +116,7 @@ enum Held {
 }
 
 /// Reads events until the format is decided. Each chunk of the stream is a whole event or comment.
-async fn hold(chunks: &mut BodyDataStream, wait: Duration) -> Held {
+async fn hold(chunks: &mut BodyDataStream, wait: Duration, reply_parts: &ReplyParts) -> Held {
     let mut deadline = Instant::now() + wait;
     let mut events = Vec::new();
     let mut held_bytes = 0;
@@ -125,7 +127,7 @@ async fn hold(chunks: &mut BodyDataStream, wait: Duration) -> Held {
             events.push(chunk);
             break;
         };
-        if event.len() > EVENT_BYTES_MAX
+        if reply_parts.preview(event.clone()).exceeds(EVENT_BYTES_MAX)
             && let Some(response) = find_response(&event)
         {
             return Held::LargeResponse(response);
@@ -196,7 +198,8 @@ mod tests {
         });
         let started = Instant::now();
         let stream = event_stream_response(Body::from_stream(chunks));
-        let response = as_json_if_large(stream, Some(RequestId::Number(1)), patience).await;
+        let (id, parts) = (Some(RequestId::Number(1)), ReplyParts::default());
+        let response = as_json_if_large(stream, id, patience, &parts).await;
         let waited_ms = started.elapsed().as_millis();
         let is_json = !is_event_stream(&response);
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();

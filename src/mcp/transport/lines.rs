@@ -9,20 +9,20 @@ use std::time::Duration;
 
 use base::erased;
 use bytes::Bytes;
-use common::util::{json_text, text};
+use common::byte_budget::Hold;
 use rmcp::RoleServer;
-use rmcp::model::{ClientJsonRpcMessage, ErrorData, JsonRpcError, RequestId, ServerJsonRpcMessage};
+use rmcp::model::{ClientJsonRpcMessage, ServerJsonRpcMessage};
 use rmcp::transport::Transport;
-use tokio::io::{
-    AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader,
-};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
 
-use super::envelope::{Envelope, is_batch, not_a_message, require_valid_names};
+use super::connection::Connection;
+use super::intake::{self, Incoming, Message, Refusal};
+use super::line_reader::{Line, LineReader};
+use super::reply_parts::Chunks;
+use crate::mcp::error::error_data;
 
-/// Maximum length of a line.
-const LINE_BYTES_MAX: u64 = 16 << 20;
 /// Maximum number of messages queued for the handler.
 const MESSAGES_MAX: usize = 32;
 /// How long closing waits for the client to read the rest of a line.
@@ -33,24 +33,35 @@ pub(super) struct LineTransport {
     messages: mpsc::Receiver<ClientJsonRpcMessage>,
     writer: Arc<Mutex<LineWriter>>,
     reader: JoinHandle<()>,
+    connection: Connection,
 }
 
 impl LineTransport {
     /// Starts a task that reads lines until the stream ends or the transport is dropped.
     pub fn new(
-        reader: impl AsyncRead + Send + Unpin + 'static,
+        lines: LineReader<impl AsyncRead + Send + Unpin + 'static>,
         writer: impl AsyncWrite + Send + Unpin + 'static,
+        connection: Connection,
     ) -> Self {
         let (taken, messages) = mpsc::channel(MESSAGES_MAX);
         let writer = Arc::new(Mutex::new(LineWriter {
             stream: Box::new(writer),
             unsent: Bytes::new(),
+            later: Chunks::default(),
         }));
-        let reader = erased::spawn(read(BufReader::new(reader), taken, Arc::clone(&writer)));
+        let inlet = Inlet {
+            connection: connection.clone(),
+            taken,
+            writer: Arc::clone(&writer),
+        };
+        let reader = erased::spawn(async move {
+            inlet.read(lines).await;
+        });
         Self {
             messages,
             writer,
             reader,
+            connection,
         }
     }
 }
@@ -63,13 +74,12 @@ impl Transport<RoleServer> for LineTransport {
         message: ServerJsonRpcMessage,
     ) -> impl Future<Output = io::Result<()>> + Send + 'static {
         let writer = Arc::clone(&self.writer);
-        async move {
-            let line = serde_json::to_vec(&message)?;
-            write(&writer, line).await
-        }
+        let line = self.connection.encode("", &message, "\n");
+        async move { write(&writer, line).await }
     }
 
     async fn receive(&mut self) -> Option<ClientJsonRpcMessage> {
+        self.connection.reply_parts.discard_ended();
         self.messages.recv().await
     }
 
@@ -89,104 +99,68 @@ impl Drop for LineTransport {
     }
 }
 
-async fn read(
-    mut reader: impl AsyncBufRead + Unpin,
+/// Passes the client's messages to the SDK. Its methods return `None` once either side has gone.
+struct Inlet {
+    connection: Connection,
     taken: mpsc::Sender<ClientJsonRpcMessage>,
     writer: Arc<Mutex<LineWriter>>,
-) {
-    let mut line = Vec::new();
-    loop {
-        line.clear();
-        let mut bounded = (&mut reader).take(LINE_BYTES_MAX);
-        match bounded.read_until(b'\n', &mut line).await {
-            // A last line without a newline is incomplete and is discarded.
-            Ok(_) if line.last() == Some(&b'\n') => {}
-            Ok(read) if read as u64 == LINE_BYTES_MAX => {
-                if !skip_line(&mut reader).await {
-                    return;
+}
+
+impl Inlet {
+    async fn read(&self, mut lines: LineReader<impl AsyncRead + Unpin>) -> Option<()> {
+        loop {
+            let line = lines.next().await.ok()??;
+            let (messages, bytes) = match self.parse(line).await {
+                Ok(parsed) => parsed,
+                Err(refusal) => (vec![Err(refusal)], Hold::default()),
+            };
+            for message in messages {
+                match message {
+                    Ok(message) => self.pass(message, bytes.clone()).await?,
+                    Err(refusal) => self.refuse(refusal).await?,
                 }
-                let message = format!("the line exceeds the limit of {LINE_BYTES_MAX} bytes");
-                let error = ErrorData::invalid_request(message, None);
-                if refuse(&writer, None, error).await.is_err() {
-                    return;
-                }
-                continue;
             }
-            _ => return,
         }
-        if line.trim_ascii().is_empty() {
-            continue;
-        }
-        let answered = match messages(&line) {
-            Ok(messages) => {
-                for message in messages {
-                    if taken.send(message).await.is_err() {
-                        return;
-                    }
-                }
-                Ok(())
-            }
-            Err((id, error)) => refuse(&writer, id, error).await,
+    }
+
+    /// Returns the messages of a line, and its bytes in the budget.
+    async fn parse(&self, line: Line) -> Result<(Vec<Result<Message, Refusal>>, Hold), Refusal> {
+        let Line { text, outlines } = line;
+        let text = match text {
+            Ok(text) if text.trim_ascii().is_empty() => return Ok(Default::default()),
+            Ok(text) => text,
+            Err(error) => return Err(Refusal::of(outlines, error)),
         };
-        if answered.is_err() {
-            return;
-        }
-    }
-}
-
-/// Skips the rest of a line. Returns false if the stream ends or fails first.
-async fn skip_line(reader: &mut (impl AsyncBufRead + Unpin)) -> bool {
-    loop {
-        let Ok(read) = reader.fill_buf().await else {
-            return false;
+        let bytes = self.connection.hold(text.len()).await;
+        let bytes = bytes.map_err(|over| Refusal::of(outlines, error_data(&over)))?;
+        let messages = match intake::read(&self.connection.owner, text).await? {
+            Incoming::One(message) => vec![Ok(message)],
+            Incoming::Batch(messages) => messages,
         };
-        let end = memchr::memchr(b'\n', read);
-        let length = end.map_or(read.len(), |end| end + 1);
-        reader.consume(length);
-        if end.is_some() || length == 0 {
-            return end.is_some();
+        Ok((messages, bytes))
+    }
+
+    async fn pass(&self, message: Message, bytes: Hold) -> Option<()> {
+        let id = message.id.clone();
+        let is_notification = message.method.is_some() && id.is_none();
+        match self.connection.accept(message, bytes).await {
+            Ok(message) => self.taken.send(message).await.ok(),
+            // Ignore an unknown notification, because the client expects no response.
+            Err(_) if is_notification => Some(()),
+            Err(rejection) => self.refuse(Refusal::new(id, rejection.error())).await,
         }
     }
-}
 
-/// Parses a line as one message, or as a batch (version 2025-03-26). An error carries the request id, if known.
-fn messages(line: &[u8]) -> Result<Vec<ClientJsonRpcMessage>, (Option<RequestId>, ErrorData)> {
-    let text = text::decode(line).map_err(|error| {
-        (
-            None,
-            ErrorData::parse_error(format!("cannot decode the line: {error}"), None),
-        )
-    })?;
-    require_valid_names(&text)?;
-    let text = json_text::for_serde(&text);
-    if is_batch(text.as_bytes()) {
-        return serde_json::from_str(&text).map_err(|error| {
-            let message = format!("not a list of JSON-RPC messages: {error}");
-            (None, ErrorData::invalid_request(message, None))
-        });
-    }
-    let envelope = Envelope::parse(text.as_bytes()).map_err(|error| (None, error))?;
-    match serde_json::from_str(&text) {
-        Ok(message) => Ok(vec![message]),
-        // Ignore an unknown notification, because the client expects no response.
-        Err(_) if envelope.method.is_some() && envelope.id.is_none() => Ok(Vec::new()),
-        Err(_) => Err((envelope.id, not_a_message())),
+    async fn refuse(&self, refusal: Refusal) -> Option<()> {
+        let lines = Bytes::from(refusal.lines());
+        write(&self.writer, lines.into()).await.ok()
     }
 }
 
-async fn refuse(
-    writer: &Mutex<LineWriter>,
-    id: Option<RequestId>,
-    error: ErrorData,
-) -> io::Result<()> {
-    write(writer, serde_json::to_vec(&JsonRpcError::new(id, error))?).await
-}
-
-async fn write(writer: &Mutex<LineWriter>, mut line: Vec<u8>) -> io::Result<()> {
-    line.push(b'\n');
+async fn write(writer: &Mutex<LineWriter>, line: Chunks) -> io::Result<()> {
     let mut writer = writer.lock().await;
     writer.finish_line().await?;
-    writer.unsent = line.into();
+    writer.later = line;
     writer.finish_line().await?;
     writer.stream.flush().await
 }
@@ -195,33 +169,53 @@ async fn write(writer: &Mutex<LineWriter>, mut line: Vec<u8>) -> io::Result<()> 
 struct LineWriter {
     /// Boxed, because the SDK's service loop is compiled once per transport type.
     stream: Box<dyn AsyncWrite + Send + Unpin>,
-    /// The part of the current line that has not been written.
+    /// The part of the current chunk that has not been written.
     unsent: Bytes,
+    /// The rest of the current line.
+    later: Chunks,
 }
 
 impl LineWriter {
     async fn finish_line(&mut self) -> io::Result<()> {
-        self.stream.write_all_buf(&mut self.unsent).await
+        loop {
+            self.stream.write_all_buf(&mut self.unsent).await?;
+            // Also frees the last chunk, and with it the line's share of the budget.
+            let next = self.later.next();
+            let is_last = next.is_none();
+            self.unsent = next.unwrap_or_default();
+            if is_last {
+                return Ok(());
+            }
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use futures::FutureExt as _;
+    use rmcp::model::RequestId;
     use serde_json::Value;
-    use tokio::io::duplex;
+    use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader, duplex};
 
     use super::*;
+
+    fn transport(
+        reader: impl AsyncRead + Send + Unpin + 'static,
+        writer: impl AsyncWrite + Send + Unpin + 'static,
+    ) -> LineTransport {
+        let connection = Connection::new(Default::default(), Default::default());
+        LineTransport::new(LineReader::new(reader, 100), writer, connection)
+    }
 
     #[tokio::test]
     async fn a_dropped_write_leaves_no_partial_line() {
         let (mut client, server) = duplex(4);
-        let mut transport = LineTransport::new(tokio::io::empty(), server);
-        let dropped = write(&transport.writer, b"first line".to_vec()).now_or_never();
+        let mut transport = transport(tokio::io::empty(), server);
+        let dropped = write(&transport.writer, Bytes::from("first line\n").into()).now_or_never();
         assert!(dropped.is_none());
         let mut received = String::new();
         let sending = async {
-            write(&transport.writer, b"second".to_vec()).await?;
+            write(&transport.writer, Bytes::from("second\n").into()).await?;
             transport.close().await
         };
         tokio::try_join!(sending, client.read_to_string(&mut received)).unwrap();
@@ -232,7 +226,7 @@ mod tests {
     async fn every_line_but_a_notification_gets_an_answer() {
         let (client, server) = duplex(1 << 16);
         let (reader, writer) = tokio::io::split(server);
-        let mut lines = LineTransport::new(reader, writer);
+        let mut lines = transport(reader, writer);
         let (answers, mut client) = tokio::io::split(client);
         let mut answers = BufReader::new(answers).lines();
         let mut answer = async |line: &[u8]| -> Value {
@@ -240,11 +234,14 @@ mod tests {
             client.write_all(b"\n").await.unwrap();
             serde_json::from_str(&answers.next_line().await.unwrap().unwrap()).unwrap()
         };
+        let long = format!(r#"{{"method":"{}","id":3}}"#, "x".repeat(100));
         for (line, id, code) in [
             (b"hello".as_slice(), Value::Null, -32700),
             (b"{\"id\": 1,}", Value::Null, -32700),
             (b"\xFC", Value::Null, -32700),
             (b"{\"id\": 1}", 1.into(), -32600),
+            (b"{\"method\":\"\xFC\",\"id\":2}", 2.into(), -32700),
+            (long.as_bytes(), 3.into(), -32600),
             (b"[1]", Value::Null, -32600),
         ] {
             let answer = answer(line).await;

@@ -5,13 +5,20 @@
 mod accept;
 mod batch;
 mod calls;
+mod connection;
 mod envelope;
 mod event_id;
+mod exchange;
 mod forms;
 mod http;
+mod intake;
 mod keep_alive;
 mod large_replies;
+mod line_reader;
 mod lines;
+mod outline;
+mod reply_parts;
+mod request_body;
 mod resumption;
 mod sse;
 mod stdio;
@@ -22,12 +29,18 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::byte_budget::ByteBudget;
 use runs::client_calls::ClientCalls;
 use tokio_util::sync::CancellationToken;
 
-pub(super) use self::envelope::{Envelope, cancelled_id, error_reply};
+pub(super) use self::envelope::{cancelled_id, error_reply};
+pub(super) use self::exchange::Exchange;
 pub(super) use self::forms::{FormChannel, supports_forms};
 pub use self::http::streamable_router;
+pub(super) use self::intake::check_size;
+pub(super) use self::line_reader::{Line, LineReader};
+pub(super) use self::outline::Outline;
+pub(super) use self::reply_parts::{Part, ReplyParts};
 pub use self::sse::{legacy_sse_router, receive_forwarded_messages};
 pub use self::stdio::{STOPPING, StreamError, serve_on_stream};
 pub use self::subscription::UNREAD_FILTER;
@@ -38,6 +51,8 @@ pub(super) use self::subscription::keep_task_ids;
 pub struct TransportOptions {
     /// Maximum size of a request body, in bytes.
     pub body_bytes_max: usize,
+    /// The budget for requests and replies in flight.
+    pub budget: ByteBudget,
     /// How long a tool call may stay silent before the response headers are sent early.
     pub quiet: Duration,
     /// Interval between the comments that keep a silent stream alive.
@@ -56,6 +71,7 @@ impl Default for TransportOptions {
     fn default() -> Self {
         Self {
             body_bytes_max: 4 << 20,
+            budget: ByteBudget::default(),
             quiet: Duration::from_millis(1500),
             keep_alive: Duration::from_secs(10),
             sse_sessions_max: 4096,

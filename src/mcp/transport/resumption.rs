@@ -10,6 +10,8 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
+use common::caller::Owner;
+use common::offload;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use rmcp::model::RequestId;
 use runs::client_calls::{CallMessages, CallOwner, ClientCalls, StreamWriter};
@@ -22,6 +24,7 @@ use super::TransportOptions;
 use super::envelope::Envelope;
 use super::event_id::EventId;
 use super::keep_alive::{event_stream_response, is_event_stream};
+use super::reply_parts::{Chunks, ReplyParts};
 use crate::mcp::error::outcome_unknown_response;
 
 /// How long the headers wait for a call's first message, so that a quick call is answered in one piece.
@@ -54,7 +57,9 @@ impl Opening {
 /// Numbers and records the messages of one call.
 pub(super) struct Recorder {
     pub writer: StreamWriter,
+    pub owner: Owner,
     pub request: RequestId,
+    pub reply_parts: ReplyParts,
     /// The requests of the call's forms.
     pub forms: mpsc::Receiver<String>,
     /// Fires if the client cancels the call, and so expects no response.
@@ -99,7 +104,16 @@ impl Recorder {
             };
             let is_response =
                 Envelope::parse(message.as_bytes()).is_ok_and(|envelope| envelope.method.is_none());
-            let number = recorder.writer.push(Arc::clone(&message));
+            let whole = match recorder.reply_parts.bytes() {
+                part_bytes if part_bytes > 0 && is_response => {
+                    let chunks = recorder
+                        .reply_parts
+                        .preview(message.as_bytes().to_vec().into());
+                    offload::run(&recorder.owner, part_bytes, move || joined(chunks)).await
+                }
+                _ => Arc::clone(&message),
+            };
+            let number = recorder.writer.push(whole);
             let event = event(&recorder.event_id(number), &message);
             Some((event, (!is_response).then_some((recorder, messages))))
         });
@@ -113,6 +127,13 @@ impl Recorder {
             number,
         }
     }
+}
+
+/// A client that resumes needs the response with its large parts.
+fn joined(chunks: Chunks) -> Arc<str> {
+    let mut bytes = Vec::new();
+    chunks.for_each(|chunk| bytes.extend_from_slice(&chunk));
+    str::from_utf8(&bytes).expect("a message is UTF-8").into()
 }
 
 /// Answers a `GET` request whose `Last-Event-ID` is `position`.

@@ -2,6 +2,8 @@
 
 use std::pin::pin;
 
+use common::byte_budget::ByteBudget;
+use common::caller::Caller;
 use rmcp::ServerHandler;
 use rmcp::model::CustomNotification;
 use rmcp::service::{ServerInitializeError, serve_server_with_ct};
@@ -9,6 +11,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
 
+use super::connection::Connection;
+use super::line_reader::LineReader;
 use super::lines::LineTransport;
 
 /// The notification with which a stopping node asks the client to send further requests to another node.
@@ -30,13 +34,15 @@ pub enum StreamError {
 pub async fn serve_on_stream<H: ServerHandler>(
     handler: H,
     stream: impl AsyncRead + AsyncWrite + Send + 'static,
+    (budget, line_bytes_max): (ByteBudget, usize),
     stopping: &CancellationToken,
     shutdown: &CancellationToken,
 ) -> Result<(), StreamError> {
     // Use a child token, because the SDK cancels the token when the connection ends.
     let shutdown = shutdown.child_token();
     let (reader, writer) = tokio::io::split(stream);
-    let lines = LineTransport::new(reader, writer);
+    let connection = Connection::new(budget, Caller::anonymous_admin().owner);
+    let lines = LineTransport::new(LineReader::new(reader, line_bytes_max), writer, connection);
     // Boxed: the future is large, and its type would exceed the compiler's recursion limit.
     let opened = Box::pin(serve_server_with_ct(handler, lines, shutdown)).await;
     let running = match opened {

@@ -3,6 +3,8 @@
 use axum::body::Bytes;
 use serde_json::Value;
 
+use super::intake::check_size;
+
 /// The parameter in which the handler finds a subscription filter that has task ids.
 pub const UNREAD_FILTER: &str = "unreadNotifications";
 
@@ -11,6 +13,10 @@ pub const UNREAD_FILTER: &str = "unreadNotifications";
 /// The SDK (up to at least 3.15) parses the filter into a type without task ids and silently drops them. With the
 /// filter renamed, the SDK cannot parse the request and passes it to the handler unchanged, as a custom request.
 pub(in crate::mcp) fn keep_task_ids(body: Bytes) -> Bytes {
+    if check_size(&body).is_err() {
+        // The node refuses it.
+        return body;
+    }
     let Ok(mut message) = serde_json::from_slice::<Value>(&body) else {
         return body;
     };

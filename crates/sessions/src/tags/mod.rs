@@ -23,6 +23,11 @@ pub use self::error::Error;
 use super::names::{NameRange, cursor};
 use crate::{HeapId, Sessions};
 
+/// A page ends once its values have this size.
+const PAGE_BYTES_MAX: usize = 8 << 20;
+/// How many records are read at once, so that few are read in vain.
+const READ_ROWS_MAX: usize = 128;
+
 /// The tags of the cluster. Cheap to clone.
 #[derive(Clone)]
 pub struct Tags {
@@ -208,7 +213,7 @@ impl Tags {
         read.map_err(|_| ProposeError::Unknown.into())
     }
 
-    /// Lists a page of tags.
+    /// Lists a page of tags. It ends before `limit` if the values are large.
     ///
     /// # Errors
     /// Fails if `limit` is out of range or the cluster state cannot be read.
@@ -227,20 +232,22 @@ impl Tags {
         self.ensure_freshness(caller, freshness).await?;
         let state = self.cluster.state();
         let (mut tags, mut last) = (Vec::new(), None);
+        let (rows_max, mut page_bytes) = (limit.min(READ_ROWS_MAX), 0);
         for mut range in NameRange::of(caller, filter.prefix, filter.after) {
             loop {
                 let (prefix, after) = (&range.prefix, range.after.as_ref());
                 let page = match filter.heap {
-                    None => state.tags(prefix, after, limit).await?,
-                    Some(heap) => state.heap_tags(&heap.0, prefix, after, limit).await?,
+                    None => state.tags(prefix, after, rows_max).await?,
+                    Some(heap) => state.heap_tags(&heap.0, prefix, after, rows_max).await?,
                 };
                 for record in page.rows {
                     let name = Name::from_stored(&record.name);
                     if range.has(&name) {
-                        if tags.len() == limit {
+                        if tags.len() == limit || page_bytes >= PAGE_BYTES_MAX {
                             let next = last.map(|last| cursor(caller, &last));
                             return Ok(TagPage { tags, next });
                         }
+                        page_bytes += record.value.len();
                         tags.push(tag(record)?);
                         last = Some(name.clone());
                     }

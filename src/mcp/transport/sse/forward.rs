@@ -11,13 +11,15 @@ use axum::http::request::Parts;
 use axum::http::{Request, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cluster::proto::SseMessage;
+use common::caller::Caller;
 use rmcp::model::ErrorData;
 use runs::client_calls::{ClientCalls, Locator, SseReceipt, SseReceiver};
 use tower::ServiceExt as _;
 
 use crate::api::AdmittedByPeer;
 use crate::mcp::transport::TransportOptions;
-use crate::mcp::transport::envelope::{error_reply, read_utf8_body};
+use crate::mcp::transport::envelope::error_reply;
+use crate::mcp::transport::request_body;
 
 const RECEIPT_BYTES_MAX: usize = 64 << 10;
 
@@ -27,9 +29,10 @@ pub(super) async fn send(
     parts: Parts,
     body: Body,
 ) -> Response {
-    let body = match read_utf8_body(body, options.body_bytes_max).await {
+    let owner = Caller::of_request(&parts).owner;
+    let body = match request_body::read(&owner, body, options.body_bytes_max, 0).await {
         Ok(body) => body,
-        Err(refusal) => return *refusal,
+        Err(refusal) => return request_body::refused(StatusCode::PAYLOAD_TOO_LARGE, refusal),
     };
     let message = SseMessage {
         uri: parts.uri.to_string(),

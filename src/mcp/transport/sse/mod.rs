@@ -5,41 +5,43 @@
 
 mod forward;
 mod sessions;
+mod stream;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Query, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode, Uri, header};
-use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
 use base::erased;
 use common::caller::Caller;
 use common::config::McpReplies;
-use futures::{Stream, StreamExt, stream};
 use rmcp::ServerHandler;
 use rmcp::model::{ClientJsonRpcMessage, ErrorData, RequestId, ServerJsonRpcMessage};
 use rmcp::service::serve_server_with_ct;
 use runs::client_calls::Locator;
 use serde::Deserialize;
 use service::access::OnExpiry;
-use sessions::{OpenSession, Sessions, Unanswered};
+use sessions::{SessionHandle, Sessions, settle};
+use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::mpsc::{self};
-use tokio_stream::wrappers::ReceiverStream;
-use tokio_util::sync::{CancellationToken, PollSender};
 
 pub use self::forward::receive_forwarded_messages;
-use super::TransportOptions;
-use super::envelope::{Envelope, cancelled_id, error_reply, not_a_message, read_utf8_body};
+use self::stream::{Event, SseTransport};
+use super::connection::{Connection, Rejection};
+use super::envelope::{cancelled_id, error_reply, no_batches, not_a_message, overloaded_reply};
 use super::http::key;
+use super::intake::{self, Incoming, Refusal};
+use super::keep_alive::event_stream_response;
+use super::{TransportOptions, request_body};
 use crate::api::PathPrefix;
 use crate::mcp::replies;
 
+/// How many times the limit a body may be, and still be searched for the id of its request.
+const SEARCHED_LIMITS_MAX: usize = 4;
 /// Maximum number of messages buffered for a slow client before the handler has to wait.
 const OUTGOING_MESSAGES_MAX: usize = 64;
 
@@ -92,7 +94,9 @@ async fn open<H: ServerHandler>(
         return error_reply(StatusCode::SERVICE_UNAVAILABLE, None, error);
     }
     let id = legacy.options.calls.new_locator().to_string();
-    let Some((session, up)) = legacy.sessions.open(&caller.owner, id) else {
+    let connection = Connection::new(legacy.options.budget.clone(), caller.owner);
+    let (outgoing, events) = mpsc::channel(OUTGOING_MESSAGES_MAX);
+    let Some((session, incoming)) = legacy.sessions.open(&connection, &outgoing, id) else {
         let mut response = error_reply(
             StatusCode::SERVICE_UNAVAILABLE,
             None,
@@ -104,9 +108,12 @@ async fn open<H: ServerHandler>(
             .insert(header::RETRY_AFTER, retry_after);
         return response;
     };
-    let (down, outgoing) = mpsc::channel(OUTGOING_MESSAGES_MAX);
     let ended = legacy.options.shutdown.child_token();
-    let transport = (PollSender::new(down), ReceiverStream::new(up));
+    let transport = SseTransport {
+        connection,
+        incoming,
+        outgoing,
+    };
     let serving = serve_server_with_ct((legacy.make_handler)(), transport, ended.clone());
     erased::spawn(async move {
         match serving.await {
@@ -121,68 +128,17 @@ async fn open<H: ServerHandler>(
         }
     });
     let on_expiry = OnExpiry::Drain(session.unanswered.subscribe());
-    let mut response = Sse::new(events(
-        session,
-        prefix.map(|Extension(prefix)| prefix).unwrap_or_default(),
-        replies::of_uri(&uri),
-        outgoing,
-        ended,
-    ))
-    .keep_alive(
-        KeepAlive::new()
-            .interval(legacy.options.keep_alive)
-            .text("keep-alive"),
-    )
-    .into_response();
-    response
-        .headers_mut()
-        .insert("x-accel-buffering", HeaderValue::from_static("no"));
-    response.extensions_mut().insert(on_expiry);
-    response
-}
-
-/// Streams the POST endpoint and then the handler's messages, until the handler stops or the client disconnects.
-///
-/// The stream owns the session: dropping it removes the session and cancels its calls.
-fn events(
-    session: OpenSession,
-    PathPrefix(prefix): PathPrefix,
-    form: Option<McpReplies>,
-    outgoing: mpsc::Receiver<ServerJsonRpcMessage>,
-    ended: CancellationToken,
-) -> impl Stream<Item = Result<Event, Infallible>> {
-    let form = match form {
+    let PathPrefix(prefix) = prefix.map(|Extension(prefix)| prefix).unwrap_or_default();
+    let form = match replies::of_uri(&uri) {
         Some(McpReplies::Text) => "&replies=text",
         Some(McpReplies::Structured) => "&replies=structured",
         None => "",
     };
-    let endpoint = Event::default()
-        .event("endpoint")
-        .data(format!("{prefix}/message?sessionId={}{form}", session.id()));
-    let until_ended = ended.clone().cancelled_owned();
-    let owned = (session, ended.drop_guard());
-    let messages = ReceiverStream::new(outgoing).map(move |message| {
-        let (session, _) = &owned;
-        let answered = match &message {
-            ServerJsonRpcMessage::Response(response) => Some(&response.id),
-            ServerJsonRpcMessage::Error(error) => error.id.as_ref(),
-            _ => None,
-        };
-        settle(&session.unanswered, answered);
-        let text = serde_json::to_string(&message).expect("a message is serializable");
-        Event::default().event("message").data(text)
-    });
-    stream::once(async { endpoint })
-        .chain(messages)
-        .take_until(until_ended)
-        .map(Ok)
-}
-
-/// Records that a request no longer awaits a reply.
-fn settle(unanswered: &Unanswered, id: Option<&RequestId>) {
-    if let Some(id) = id {
-        unanswered.send_if_modified(|ids| ids.remove(&key(id)));
-    }
+    let endpoint = format!("{prefix}/message?sessionId={}{form}", session.id());
+    let body = stream::body(session, &endpoint, events, legacy.options.keep_alive, ended);
+    let mut response = event_stream_response(body);
+    response.extensions_mut().insert(on_expiry);
+    response
 }
 
 #[derive(Deserialize)]
@@ -213,20 +169,40 @@ async fn message<H: ServerHandler>(
         }
     };
     // Otherwise the id would let another owner answer this client's forms.
-    let owner = Caller::of_request(&parts).owner;
-    let Some(session) = session.filter(|session| session.owner == owner) else {
+    let caller = Caller::of_request(&parts);
+    let Some(session) = session.filter(|session| session.connection.owner == caller.owner) else {
         return unknown_session(None);
     };
-    let body = match read_utf8_body(body, legacy.options.body_bytes_max).await {
+    let bytes_max = legacy.options.body_bytes_max;
+    let skipped_bytes_max = (SEARCHED_LIMITS_MAX - 1) * bytes_max;
+    let body = match request_body::read(&caller.owner, body, bytes_max, skipped_bytes_max).await {
         Ok(body) => body,
-        Err(refusal) => return *refusal,
+        Err(refusal) => return refuse(&session, StatusCode::PAYLOAD_TOO_LARGE, refusal),
     };
-    let Envelope { method, id } = match Envelope::parse(&body) {
-        Ok(envelope) => envelope,
-        Err(error) => return error_reply(StatusCode::BAD_REQUEST, None, error),
+    let message = match intake::read(&caller.owner, body).await {
+        Ok(Incoming::One(message)) => message,
+        Ok(Incoming::Batch(_)) => return error_reply(StatusCode::BAD_REQUEST, None, no_batches()),
+        Err(refusal) => return refuse(&session, StatusCode::BAD_REQUEST, refusal),
     };
-    let Ok(mut message) = serde_json::from_slice::<ClientJsonRpcMessage>(&body) else {
-        return error_reply(StatusCode::BAD_REQUEST, id, not_a_message());
+    let (method, id, body) = (
+        message.method.clone(),
+        message.id.clone(),
+        message.json.clone(),
+    );
+    let request_bytes = caller.request_bytes.upgrade();
+    let mut message = match session.connection.accept(message, request_bytes).await {
+        Ok(message) => message,
+        Err(rejection) => {
+            announce(
+                &session,
+                id.as_ref().filter(|_| method.is_some()),
+                &rejection.error(),
+            );
+            return match rejection {
+                Rejection::NotAMessage => error_reply(StatusCode::BAD_REQUEST, id, not_a_message()),
+                Rejection::Overloaded(over) => overloaded_reply(id, &over),
+            };
+        }
     };
     // The handler reads the caller and the default session from the request parts, as with Streamable HTTP.
     message.insert_extension(parts);
@@ -254,8 +230,25 @@ async fn message<H: ServerHandler>(
                 "the session's message queue is full; try again later",
                 None,
             );
+            announce(&session, id.as_ref().filter(|_| is_request), &error);
             error_reply(StatusCode::SERVICE_UNAVAILABLE, id, error)
         }
+    }
+}
+
+fn refuse(session: &SessionHandle, status: StatusCode, refusal: Refusal) -> Response {
+    for id in &refusal.ids {
+        announce(session, Some(id), &refusal.error);
+    }
+    request_body::refused(status, refusal)
+}
+
+/// Also sends the refusal of a request on the stream, because some clients ignore the status of their POST.
+fn announce(session: &SessionHandle, id: Option<&RequestId>, error: &ErrorData) {
+    if let (Some(id), Some(events)) = (id, session.events.upgrade()) {
+        let message = ServerJsonRpcMessage::error(error.clone(), Some(id.clone()));
+        // A full queue means that the client does not read its stream.
+        let _ = events.try_send(Event::new(&session.connection, &message));
     }
 }
 

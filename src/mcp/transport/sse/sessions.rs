@@ -3,10 +3,13 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use common::caller::Owner;
 use common::fair_semaphore::{FairPermit, FairSemaphore};
-use rmcp::model::ClientJsonRpcMessage;
+use rmcp::model::{ClientJsonRpcMessage, RequestId};
 use tokio::sync::{mpsc, watch};
+
+use super::stream::Event;
+use crate::mcp::transport::connection::Connection;
+use crate::mcp::transport::http::key;
 
 /// Maximum number of client messages queued for the handler.
 const INCOMING_MESSAGES_MAX: usize = 32;
@@ -16,10 +19,19 @@ type Senders = HashMap<String, SessionHandle>;
 /// The ids of a session's requests that await a reply on its stream.
 pub(super) type Unanswered = watch::Sender<HashSet<String>>;
 
+/// Records that a request no longer awaits a reply.
+pub(super) fn settle(unanswered: &Unanswered, id: Option<&RequestId>) {
+    if let Some(id) = id {
+        unanswered.send_if_modified(|ids| ids.remove(&key(id)));
+    }
+}
+
 /// The parts of an open session that `POST /message` uses.
 #[derive(Clone)]
 pub(super) struct SessionHandle {
-    pub owner: Owner,
+    pub connection: Connection,
+    /// Weak, because the stream ends when the handler drops its sender.
+    pub events: mpsc::WeakSender<Event>,
     pub messages: mpsc::Sender<ClientJsonRpcMessage>,
     pub unanswered: Unanswered,
 }
@@ -50,14 +62,16 @@ impl Sessions {
     /// Opens a session and returns the receiver of its client's messages, or `None` if the owner has too many.
     pub fn open(
         &self,
-        owner: &Owner,
+        connection: &Connection,
+        events: &mpsc::Sender<Event>,
         id: String,
     ) -> Option<(OpenSession, mpsc::Receiver<ClientJsonRpcMessage>)> {
-        let permit = self.permits.try_acquire(owner)?;
+        let permit = self.permits.try_acquire(&connection.owner)?;
         let (sender, receiver) = mpsc::channel(INCOMING_MESSAGES_MAX);
         let unanswered = Unanswered::default();
         let handle = SessionHandle {
-            owner: owner.clone(),
+            connection: connection.clone(),
+            events: events.downgrade(),
             messages: sender,
             unanswered: unanswered.clone(),
         };
@@ -100,24 +114,24 @@ impl Drop for OpenSession {
 
 #[cfg(test)]
 mod tests {
+    use common::caller::Owner;
+
     use super::*;
 
-    fn new_id() -> String {
-        runs::client_calls::ClientCalls::default()
-            .new_locator()
-            .to_string()
+    type Opened = Option<(OpenSession, mpsc::Receiver<ClientJsonRpcMessage>)>;
+
+    fn open_for(sessions: &Sessions, owner: Owner) -> Opened {
+        let id = runs::client_calls::ClientCalls::default().new_locator();
+        let connection = Connection::new(Default::default(), owner);
+        sessions.open(&connection, &mpsc::channel(1).0, id.to_string())
     }
 
     #[test]
     fn dropping_session_frees_its_slot() {
         let sessions = Sessions::new(1);
-        let (open, up) = sessions.open(&Owner::default(), new_id()).unwrap();
-        assert!(sessions.open(&Owner::default(), new_id()).is_none());
-        assert!(
-            sessions
-                .open(&Owner::of_record("other"), new_id())
-                .is_some()
-        );
+        let (open, up) = open_for(&sessions, Owner::default()).unwrap();
+        assert!(open_for(&sessions, Owner::default()).is_none());
+        assert!(open_for(&sessions, Owner::of_record("other")).is_some());
         let id = open.id().to_owned();
         assert!(runs::client_calls::Locator::parse(&id).is_some());
         let sender = sessions.get(&id).unwrap().messages;
@@ -126,15 +140,15 @@ mod tests {
         drop((open, up));
         assert!(sender.is_closed());
         assert!(sessions.get(&id).is_none());
-        assert!(sessions.open(&Owner::default(), new_id()).is_some());
+        assert!(open_for(&sessions, Owner::default()).is_some());
     }
 
     #[test]
     fn ids_differ() {
         let sessions = Sessions::new(2);
         let (first, second) = (
-            sessions.open(&Owner::default(), new_id()).unwrap(),
-            sessions.open(&Owner::default(), new_id()).unwrap(),
+            open_for(&sessions, Owner::default()).unwrap(),
+            open_for(&sessions, Owner::default()).unwrap(),
         );
         assert_ne!(first.0.id(), second.0.id());
     }

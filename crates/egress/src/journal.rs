@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use common::util::repeated_fields::{self, RepeatedField};
 use prost::Message;
-use serde_json::Value;
+use serde::Deserialize;
 use supervisor::{CallHandler, CallMessage, ProtocolViolation, WorkerSender};
 use worker_protocol::{Answer, BodyChunk, Call, Operation, to_worker};
 
@@ -153,7 +153,7 @@ fn pack(calls: &JournalEntries) -> String {
 pub struct CallReplayer {
     to_code: WorkerSender,
     /// Recorded calls that have not been replayed yet.
-    left: Vec<JournalEntry>,
+    left: Vec<(Target, JournalEntry)>,
     open: Vec<(u32, VecDeque<BodyChunk>)>,
 }
 
@@ -213,30 +213,45 @@ impl StoredJournal {
 
     /// Creates a handler that answers calls from this journal.
     pub fn replayer(&self, to_code: WorkerSender) -> CallReplayer {
+        let entries = self.0.calls.iter();
         CallReplayer {
             to_code,
-            left: self.0.calls.clone(),
+            left: entries
+                .map(|entry| (Target::of(&entry.call), entry.clone()))
+                .collect(),
             open: Vec::new(),
         }
     }
 }
 
 /// The key that matches a call to a recorded one. Headers are ignored because they may contain the current time.
-fn target(call: &Call) -> (i32, [Option<Value>; 3]) {
-    let mut request: Value = serde_json::from_str(&call.request).unwrap_or_default();
-    let field = |name| request.get_mut(name).map(Value::take);
-    (call.operation, ["method", "url", "name"].map(field))
+#[derive(Default, PartialEq, Deserialize)]
+struct Target {
+    #[serde(skip)]
+    operation: i32,
+    method: Option<String>,
+    url: Option<String>,
+    name: Option<String>,
+}
+
+impl Target {
+    fn of(call: &Call) -> Self {
+        Self {
+            operation: call.operation,
+            ..serde_json::from_str(&call.request).unwrap_or_default()
+        }
+    }
 }
 
 impl CallReplayer {
     fn answer(&mut self, call: &Call) {
-        let wanted = target(call);
-        let known = self.left.iter().position(|it| target(&it.call) == wanted);
+        let wanted = Target::of(call);
+        let known = self.left.iter().position(|(target, _)| *target == wanted);
         let Some(JournalEntry {
             answer: Some(answer),
             pieces,
             ..
-        }) = known.map(|at| self.left.remove(at))
+        }) = known.map(|at| self.left.remove(at).1)
         else {
             let message = "this run is a replay and the original run did not make this call, so nothing was sent";
             let error = Failure::new(FailureCode::NotRecorded, message);

@@ -1,9 +1,8 @@
 //! A server's tools, and the callers that use them.
 
-use std::sync::Arc;
-
 use common::caller::{Owner, Role};
-use serde_json::{Map, Value};
+
+use crate::Schema;
 
 /// The run on whose behalf a server is used. It selects the connection, and is checked against `roles` and `owners`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,9 +24,9 @@ pub struct Tool {
     /// The description or, failing that, the title. It may be empty.
     pub description: String,
     /// The JSON Schema of the arguments.
-    pub input_schema: Arc<Map<String, Value>>,
+    pub input_schema: Schema,
     /// The JSON Schema of the structured result.
-    pub output_schema: Option<Arc<Map<String, Value>>>,
+    pub output_schema: Option<Schema>,
     /// The server's `readOnlyHint` annotation.
     pub is_read_only: bool,
 }
@@ -56,19 +55,5 @@ impl Catalog {
     pub fn get(&self, name: &str) -> Option<&Tool> {
         let index = self.tools.binary_search_by(|it| it.name.as_str().cmp(name));
         self.tools.get(index.ok()?)
-    }
-}
-
-impl From<rmcp::model::Tool> for Tool {
-    fn from(tool: rmcp::model::Tool) -> Self {
-        let description = tool.description.map(String::from).or(tool.title);
-        let is_read_only = tool.annotations.and_then(|it| it.read_only_hint);
-        Self {
-            name: tool.name.into_owned(),
-            description: description.unwrap_or_default(),
-            input_schema: tool.input_schema,
-            output_schema: tool.output_schema,
-            is_read_only: is_read_only == Some(true),
-        }
     }
 }

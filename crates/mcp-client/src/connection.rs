@@ -23,6 +23,7 @@ use crate::events::Events;
 use crate::handshake::{EXIT_DELAY_MAX, Established, Service, end_reason, establish, http_failure};
 use crate::http::HttpFailure;
 use crate::incoming::OVERSIZED_REPLY;
+use crate::listing::{self, Page};
 use crate::outgoing::OutgoingCall;
 use crate::process::ExitWatch;
 use crate::server::Server;
@@ -110,31 +111,32 @@ impl Connection {
     /// Fetches all pages of the tool list.
     pub async fn list_tools(&self) -> Result<Catalog, String> {
         self.events.is_list_stale.store(false, Ordering::Relaxed);
-        let (mut tools, mut cursor, mut bytes) = (Vec::new(), None, 0);
+        let (mut tools, mut cursor, mut bytes) = (Vec::<Tool>::new(), None, 0);
         let mut names = Vec::new();
         for _ in 0..PAGES_MAX {
             let request = PaginatedRequestParams::default().with_cursor(cursor);
-            let page = match self.peer.list_tools(Some(request)).await {
-                Ok(page) => page,
+            let result = match self.peer.list_tools(Some(request)).await {
+                Ok(result) => result,
                 Err(error) => {
                     let kind = self.classify(error).await;
                     return Err(format!("cannot list its tools: {}", kind.reason()));
                 }
             };
-            // A description may quote the server's settings.
-            let json = serde_json::to_vec(&page.tools).map_err(|error| error.to_string())?;
-            bytes += json.len();
-            let listed: Vec<rmcp::model::Tool> = serde_json::from_slice(&self.server.redact(json))
-                .map_err(|error| format!("its tool list is not valid: {error}"))?;
-            names.extend(listed.iter().map(|tool| tool.name.to_string()));
-            let offered = listed.into_iter().map(Tool::from);
-            tools.extend(offered.filter(|tool| self.server.config.offers(&tool.name)));
+            cursor = result
+                .next_cursor
+                .clone()
+                .filter(|cursor| !cursor.is_empty());
+            let (text_bytes, bytes_left) = (listing::text(&result).len(), LIST_BYTES_MAX - bytes);
+            let read = move |server: &Server| Page::read(server, &result, bytes_left);
+            let page = self.server.offload(text_bytes, read).await?;
+            bytes += page.bytes;
+            names.extend(page.names);
+            tools.extend(page.offered);
             if tools.len() > TOOLS_MAX || bytes > LIST_BYTES_MAX {
                 return Err(format!(
                     "its tool list has more than {TOOLS_MAX} tools or {LIST_BYTES_MAX} bytes"
                 ));
             }
-            cursor = page.next_cursor.filter(|cursor| !cursor.is_empty());
             if cursor.is_none() {
                 let checked = self
                     .server
@@ -163,7 +165,7 @@ impl Connection {
     /// Calls a tool, and returns its `CallToolResult` as JSON. Dropping the future cancels the call on the server.
     pub async fn call(
         &self,
-        tool: &str,
+        tool: &Tool,
         arguments: Arguments,
         lease: &TaskLease,
     ) -> Result<Bytes, ErrorKind> {
@@ -188,7 +190,13 @@ impl Connection {
         };
         call.has_reply = !matches!(reply, Err(ServiceError::TransportSend(_)));
         match reply {
-            Ok(result) => Ok(self.server.redact(call_result(result)?.into_bytes()).into()),
+            Ok(result) => {
+                let json = call_result(result)?.into_bytes();
+                let redacting = self
+                    .server
+                    .offload(json.len(), move |server| server.redact(json));
+                Ok(redacting.await.into())
+            }
             Err(error) => {
                 // The server may have removed or changed the tool without a notification.
                 self.events.is_list_stale.store(true, Ordering::Relaxed);
@@ -218,7 +226,7 @@ impl Connection {
     /// Sends a call, and continues it while the server returns a state without asking anything.
     async fn exchange(
         &self,
-        tool: &str,
+        tool: &Tool,
         arguments: &Arguments,
         lease: &TaskLease,
     ) -> Result<ServerResult, ServiceError> {
@@ -229,11 +237,20 @@ impl Connection {
             lease: lease.clone(),
             abandoned,
         };
+        let mut header_parameters = None;
+        if tool.input_schema.has_header_parameters() {
+            let (arguments, schema) = (arguments.clone(), tool.input_schema.clone());
+            let bytes = arguments.json.len() + schema.json().len();
+            let selecting = self
+                .server
+                .offload(bytes, move |_| arguments.header_parameters(&schema));
+            header_parameters = Some(selecting.await);
+        }
         let mut state = None;
         let mut round = 1;
         loop {
-            let mut params = CallToolRequestParams::new(tool.to_owned());
-            params.arguments = arguments.approximation.as_object().cloned();
+            let mut params = CallToolRequestParams::new(tool.name.clone());
+            params.arguments.clone_from(&header_parameters);
             params.request_state = state;
             let mut request = CallToolRequest::new(params);
             request.extensions.insert(call.clone());

@@ -1,12 +1,18 @@
-//! Rewrites a server's messages before rmcp parses them, because rmcp rounds long numbers and rejects a whole message
-//! for one malformed part. A tool's result and an error's `data` pass through rmcp as strings of their JSON.
+//! Rewrites a server's messages before rmcp parses them, because rmcp builds trees, rounds long numbers and rejects a
+//! whole message for one malformed part. A tool's result, a tool list and an error's `data` pass through rmcp as strings
+//! of their JSON.
 
+use common::util::bounded::Extent;
+use common::util::json_document::{Document, Node};
 use common::util::reserved_key;
 use rmcp::model::{ErrorCode, ErrorData, RequestId, ServerJsonRpcMessage};
 use serde_json::{Value, json};
 
-use crate::json::{Document, Node};
+use crate::listing;
 use crate::server::Server;
+
+/// Maximum number of values in a part of a message that rmcp gets as a tree.
+const TREE_VALUES_MAX: usize = 16_384;
 
 /// The code of the error that takes the place of an oversized reply. It is outside JSON-RPC's reserved range.
 pub(crate) const OVERSIZED_REPLY: ErrorCode = ErrorCode(-38_413);
@@ -27,18 +33,45 @@ pub(crate) fn rewrite(server: &Server, bytes: &[u8]) -> Option<String> {
     // rmcp can log whole messages.
     let redacted = server.tokens.redact(bytes);
     let text = String::from_utf8_lossy(redacted.as_deref().unwrap_or(bytes));
-    let document = Document::parse(text.trim_start_matches('\u{feff}')).ok()?;
+    let rewritten = envelope(&Document::parse(text.trim_start_matches('\u{feff}')).ok()?)?;
+    let json = rewritten.to_string();
+    Some(match reserved_key::check(&json) {
+        Ok(()) => json,
+        Err(_) => reserved_key::replace(&json).into_owned(),
+    })
+}
+
+fn envelope(document: &Document) -> Option<Value> {
     let message = document.root();
-    let version = message.get("jsonrpc")?.approximate();
-    let id = message.get("id").map(Node::approximate);
-    let rewritten = if let Some(error) = present(message, "error") {
-        json!({"jsonrpc": version, "id": id, "error": rewrite_error(error)})
+    let mut envelope = json!({"jsonrpc": tree(message.get("jsonrpc")?)?});
+    if let Some(id) = message.get("id") {
+        envelope["id"] = tree(id)?;
+    }
+    if let Some(error) = present(message, "error") {
+        envelope["error"] = rewrite_error(error);
     } else if let Some(result) = message.get("result") {
-        json!({"jsonrpc": version, "id": id, "result": rewrite_result(server, result)})
+        match rewrite_result(result) {
+            Some(result) => envelope["result"] = result,
+            None => {
+                let reason = format!(
+                    "its reply has more than {TREE_VALUES_MAX} values outside a tool's result"
+                );
+                envelope["error"] = json!({"code": ErrorCode::INTERNAL_ERROR.0, "message": reason});
+            }
+        }
     } else {
-        message.approximate()
-    };
-    Some(reserved_key::replace(&rewritten.to_string()).into_owned())
+        envelope["method"] = tree(message.get("method")?)?;
+        // The node acts on no parameters that are this large.
+        if let Some(params) = message.get("params").and_then(tree) {
+            envelope["params"] = params;
+        }
+    }
+    Some(envelope)
+}
+
+/// Returns `None` if the tree would be too large.
+fn tree(node: Node<'_>) -> Option<Value> {
+    (Extent::of(node.text().as_bytes()).values <= TREE_VALUES_MAX).then(|| node.approximate())
 }
 
 /// Many servers write `null` for an absent member.
@@ -52,8 +85,10 @@ fn rewrite_error(error: Node<'_>) -> Value {
         .and_then(|code| code.text().parse::<i32>().ok());
     let message = error.get("message").unwrap_or(error).text();
     // rmcp reads this error's data during the handshake.
-    if code == Some(ErrorCode::UNSUPPORTED_PROTOCOL_VERSION.0) {
-        return error.approximate();
+    if code == Some(ErrorCode::UNSUPPORTED_PROTOCOL_VERSION.0)
+        && let Some(whole) = tree(error)
+    {
+        return whole;
     }
     json!({
         "code": code.unwrap_or(ErrorCode::INTERNAL_ERROR.0),
@@ -62,23 +97,24 @@ fn rewrite_error(error: Node<'_>) -> Value {
     })
 }
 
-fn rewrite_result(server: &Server, result: Node<'_>) -> Value {
+fn rewrite_result(result: Node<'_>) -> Option<Value> {
     let is_complete =
         present(result, "resultType").is_none_or(|kind| kind.text() == "\"complete\"");
-    let is_of_call = ["content", "structuredContent", "isError"]
-        .iter()
-        .any(|name| result.get(name).is_some());
+    let is_of_call = result.children().any(|member| {
+        matches!(
+            member.key_text(),
+            "\"content\"" | "\"structuredContent\"" | "\"isError\""
+        )
+    });
     if is_complete && is_of_call {
-        return json!({"resultType": "complete", "content": [], "structuredContent": call_result(result)});
+        let mut wrapped = json!({"resultType": "complete", "content": []});
+        wrapped["structuredContent"] = call_result(result).into();
+        return Some(wrapped);
     }
-    let mut result = result.approximate();
-    if let Some(Value::Array(tools)) = result.get_mut("tools") {
-        *tools = tools
-            .iter()
-            .filter_map(|tool| usable_tool(server, tool))
-            .collect();
+    match result.get("tools").filter(|tools| tools.is_array()) {
+        Some(tools) => Some(listing::wrap(result, tools)),
+        None => tree(result),
     }
-    result
 }
 
 /// The JSON of a `CallToolResult` that always has `content`, or `None` if the result is invalid.
@@ -93,10 +129,13 @@ fn call_result(result: Node<'_>) -> Option<String> {
         .into_iter()
         .flat_map(Node::children)
         .filter(|item| !item.is_null());
-    let items: Vec<_> = items
-        .map(|item| without_nulls(item, &["resource", "annotations"]))
-        .collect();
-    let mut json = format!("{{\"content\":[{}]", items.join(","));
+    let mut json = String::with_capacity(result.text().len() + 16);
+    json.push_str("{\"content\":[");
+    for (index, item) in items.enumerate() {
+        json.push_str(if index == 0 { "" } else { "," });
+        push_without_nulls(&mut json, item, &["resource", "annotations"]);
+    }
+    json.push(']');
     for member in result.children() {
         let key = member.key();
         if key == "structuredContent" || (key != "content" && !member.is_null()) {
@@ -106,46 +145,20 @@ fn call_result(result: Node<'_>) -> Option<String> {
     Some(json + "}")
 }
 
-/// Removes the null members of an object, and those of its members that are named in `nested`.
-fn without_nulls(object: Node<'_>, nested: &[&str]) -> String {
+/// Appends a value without the null members of an object, and of its members that are named in `nested`.
+fn push_without_nulls(json: &mut String, object: Node<'_>, nested: &[&str]) {
     if !object.is_object() {
-        return object.text().to_owned();
+        return json.push_str(object.text());
     }
-    let members = object
-        .children()
-        .filter(|member| !member.is_null())
-        .map(|member| {
-            if nested.contains(&member.key().as_str()) {
-                format!("{}:{}", member.key_text(), without_nulls(member, &[]))
-            } else {
-                format!("{}:{}", member.key_text(), member.text())
-            }
-        });
-    format!("{{{}}}", members.collect::<Vec<_>>().join(","))
-}
-
-/// Keeps the well-formed fields of a listed tool. Without a schema, the server alone checks the arguments.
-fn usable_tool(server: &Server, tool: &Value) -> Option<Value> {
-    let Some(name) = tool["name"].as_str().filter(|name| !name.is_empty()) else {
-        server.record_output(
-            format!("(tools/list) skipped a tool without a name: {tool}").as_bytes(),
-        );
-        return None;
-    };
-    if tool["execution"]["taskSupport"] == "required" {
-        server.record_output(
-            format!("(tools/list) skipped {name}, which can only be called as an MCP task")
-                .as_bytes(),
-        );
-        return None;
+    json.push('{');
+    let members = object.children().filter(|member| !member.is_null());
+    for (index, member) in members.enumerate() {
+        json.extend([if index == 0 { "" } else { "," }, member.key_text(), ":"]);
+        if nested.contains(&&*member.key()) {
+            push_without_nulls(json, member, &[]);
+        } else {
+            json.push_str(member.text());
+        }
     }
-    let any_object = json!({"type": "object", "additionalProperties": true});
-    Some(json!({
-        "name": name,
-        "title": tool["title"].as_str(),
-        "description": tool["description"].as_str(),
-        "inputSchema": tool["inputSchema"].as_object().or(any_object.as_object()),
-        "outputSchema": tool["outputSchema"].as_object(),
-        "annotations": {"readOnlyHint": tool["annotations"]["readOnlyHint"].as_bool()},
-    }))
+    json.push('}');
 }

@@ -1,10 +1,10 @@
 //! Connections to other MCP servers, whose tools code can call. `DESIGN.md` explains the mechanisms.
 //!
-//! * `servers`: [`McpServers`], the entry point; `catalog`: tools and callers; `error`: failures.
+//! * `servers`: [`McpServers`], the entry point; `catalog` and `schema`: tools and callers; `error`: failures.
 //! * `pool`: one slot for each server and owner, with limits, backoff and idle timeouts.
 //! * `handshake` and `connection`: opening a connection, its tool lists and calls; `events`: what its server does unasked.
 //! * `stdio` with `process`, and `http` with `event_stream` and `refusal`: the transports; `oauth`: logins and tokens.
-//! * `incoming` and `outgoing`, built on `json`: carry arguments and results through rmcp unchanged.
+//! * `incoming`, `listing` and `outgoing`: carry results, tool lists and arguments through rmcp as text.
 //! * `directories` and `roots`: the directories that a server's process gets.
 //! * `server`: the state that a server's connections share; `status` and `metrics`: reports for operators.
 
@@ -18,7 +18,7 @@ mod handshake;
 mod http;
 mod incoming;
 pub mod index;
-mod json;
+mod listing;
 mod metrics;
 mod oauth;
 mod outgoing;
@@ -26,6 +26,7 @@ mod pool;
 mod process;
 mod refusal;
 mod roots;
+mod schema;
 mod server;
 mod servers;
 mod status;
@@ -39,5 +40,6 @@ pub use oauth::{
     KeyError, LOGIN_KEY_VARIABLE, LoginProblem, LoginPrompt, LoginStatus, Logout, OAuthError,
 };
 pub use outgoing::Arguments;
+pub use schema::{SCHEMA_BYTES_MAX, Schema};
 pub use servers::McpServers;
 pub use status::{ServerState, ServerStatus};

@@ -1,21 +1,23 @@
 //! Carries a call's exact arguments and its lease through rmcp to the transport that writes the request.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
+use common::util::json_document::{Document, Node};
 use egress::TaskLease;
 use rmcp::model::{ClientJsonRpcMessage, ClientRequest};
-use serde_json::Value;
+use serde_json::{Map, Value};
 use tokio_util::sync::CancellationToken;
 
-use crate::json::Document;
+use crate::Schema;
+use crate::schema::HEADER_KEYWORD;
+
+/// Maximum nesting of an argument that is also sent as a header.
+const HEADER_LEVELS_MAX: usize = 32;
 
 /// The arguments of a call. Their numbers are sent as they were written.
 #[derive(Clone, Debug)]
 pub struct Arguments {
     pub(crate) json: Arc<str>,
-    /// For validation, and for the headers that rmcp derives from arguments.
-    pub(crate) approximation: Value,
 }
 
 impl Arguments {
@@ -34,20 +36,46 @@ impl Arguments {
 
     pub(crate) fn of(document: &Document) -> Result<Self, String> {
         // An approver and the server might each read a different one of two such fields.
-        for object in document.nodes().filter(|node| node.is_object()) {
-            let mut keys = HashSet::new();
-            if !object
-                .children()
-                .all(|member| keys.insert(member.key_text()))
-            {
+        let mut keys = Vec::new();
+        for object in document
+            .root()
+            .descendants()
+            .filter(|node| node.is_object())
+        {
+            keys.clear();
+            keys.extend(object.children().map(Node::key_text));
+            keys.sort_unstable();
+            if keys.windows(2).any(|pair| pair[0] == pair[1]) {
                 return Err("an object has two fields with the same name".to_owned());
             }
         }
         Ok(Self {
             json: document.root().text().into(),
-            approximation: document.root().approximate(),
         })
     }
+
+    /// The part of the arguments from which rmcp derives HTTP headers.
+    pub(crate) fn header_parameters(&self, schema: &Schema) -> Map<String, Value> {
+        let document = Document::parse(&self.json).expect("the text is JSON");
+        annotated_members(&schema.tree(), document.root(), HEADER_LEVELS_MAX)
+    }
+}
+
+fn annotated_members(schema: &Value, object: Node<'_>, levels: usize) -> Map<String, Value> {
+    let annotated = object.children().filter_map(|member| {
+        let name = member.key();
+        let schema = schema["properties"].get(&*name)?;
+        let value = if member.is_object() && levels > 0 {
+            Value::Object(annotated_members(schema, member, levels - 1))
+        } else if schema.get(HEADER_KEYWORD).is_some() && !member.is_object() && !member.is_array()
+        {
+            member.approximate()
+        } else {
+            return None;
+        };
+        Some((name.into_owned(), value))
+    });
+    annotated.collect()
 }
 
 /// The extension of a `tools/call` request.

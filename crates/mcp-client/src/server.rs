@@ -5,6 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use common::caller::Owner;
 use common::config::{SecretText, ServerConfig, Template, ToolLimits, ToolPattern};
 use common::net::http_client::HttpClient;
 use egress::secrets::{Secrets, TokenRedactor};
@@ -125,6 +126,18 @@ impl Server {
             None => bytes,
         };
         self.credentials.redact(&bytes).unwrap_or(bytes)
+    }
+
+    /// Runs work on a message of `bytes`, on another thread if that is large. A connection may serve all owners, so the
+    /// server takes its turns like an owner of its own.
+    pub async fn offload<T: Send + 'static>(
+        self: &Arc<Self>,
+        bytes: usize,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> T {
+        let owner = Owner::of_record(&format!("mcp:{}", self.config.name));
+        let server = Arc::clone(self);
+        common::offload::run(&owner, bytes, move || work(&server)).await
     }
 
     /// Makes text from the server fit for a message or a terminal: redacted, short and without control characters.

@@ -220,10 +220,10 @@ impl McpServers {
         };
         let result = Box::pin(async {
             let (ready, lease) = self.0.pool.acquire(server, caller).await?;
-            if ready.catalog.get(tool).is_none() {
+            let Some(tool) = ready.catalog.get(tool) else {
                 let tool = tool.to_owned();
                 return Err(ErrorKind::UnknownTool { tool });
-            }
+            };
             let result = ready.connection.call(tool, arguments, task_lease).await?;
             lease.record_success();
             Ok(result)

@@ -3,6 +3,8 @@
 use std::io;
 use std::sync::Arc;
 
+use common::util::json_document::Document;
+use futures::future::BoxFuture;
 use rmcp::RoleClient;
 use rmcp::model::{ClientJsonRpcMessage, ServerJsonRpcMessage};
 use rmcp::transport::Transport;
@@ -11,7 +13,6 @@ use tokio::process::{ChildStdin, ChildStdout};
 use tokio::sync::Mutex;
 
 use crate::events::Events;
-use crate::json::Document;
 use crate::process::LINE_BYTES_MAX;
 use crate::server::Server;
 use crate::{incoming, outgoing};
@@ -28,6 +29,8 @@ pub(crate) struct StdioTransport {
     line: Vec<u8>,
     /// Replaces `line` once that exceeds the size limit.
     oversized: Option<Outline>,
+    /// The complete line that is being parsed.
+    parsing: Option<BoxFuture<'static, Option<ServerJsonRpcMessage>>>,
 }
 
 impl StdioTransport {
@@ -44,29 +47,39 @@ impl StdioTransport {
             stdout: BufReader::new(stdout),
             line: Vec::new(),
             oversized: None,
+            parsing: None,
         }
     }
 
-    fn finish_line(&mut self) -> Option<ServerJsonRpcMessage> {
-        let line = std::mem::take(&mut self.line);
-        if let Some(outline) = self.oversized.take() {
-            let document = Document::parse(&outline.of_reply()?).ok()?;
-            let id = serde_json::from_str(document.root().get("id")?.text()).ok()?;
-            return Some(incoming::oversized_reply(id));
-        }
-        let message = incoming::parse(&self.server, &line);
-        if message.is_none() && !line.trim_ascii().is_empty() {
-            let start = &line[..line.len().min(LINE_BYTES_MAX)];
-            self.server
-                .record_output(&[b"(stdout) ".as_slice(), start].concat());
-            let mut outline = Outline::default();
-            outline.feed(&line);
-            if outline.of_reply().is_some() {
-                self.events.garbage.notify_waiters();
+    fn finish_line(&mut self) -> BoxFuture<'static, Option<ServerJsonRpcMessage>> {
+        let (line, oversized) = (std::mem::take(&mut self.line), self.oversized.take());
+        let (server, events) = (Arc::clone(&self.server), Arc::clone(&self.events));
+        Box::pin(async move {
+            if let Some(outline) = oversized {
+                let document = Document::parse(&outline.of_reply()?).ok()?;
+                let id = serde_json::from_str(document.root().get("id")?.text()).ok()?;
+                return Some(incoming::oversized_reply(id));
             }
-        }
-        message
+            let bytes = line.len();
+            server
+                .offload(bytes, move |server| parse_line(server, &events, &line))
+                .await
+        })
     }
+}
+
+fn parse_line(server: &Server, events: &Events, line: &[u8]) -> Option<ServerJsonRpcMessage> {
+    let message = incoming::parse(server, line);
+    if message.is_none() && !line.trim_ascii().is_empty() {
+        let start = &line[..line.len().min(LINE_BYTES_MAX)];
+        server.record_output(&[b"(stdout) ".as_slice(), start].concat());
+        let mut outline = Outline::default();
+        outline.feed(line);
+        if outline.of_reply().is_some() {
+            events.garbage.notify_waiters();
+        }
+    }
+    message
 }
 
 impl Transport<RoleClient> for StdioTransport {
@@ -81,6 +94,13 @@ impl Transport<RoleClient> for StdioTransport {
 
     async fn receive(&mut self) -> Option<ServerJsonRpcMessage> {
         loop {
+            if let Some(parsing) = &mut self.parsing {
+                let message = parsing.await;
+                self.parsing = None;
+                if message.is_some() {
+                    return message;
+                }
+            }
             let buffered = self.stdout.fill_buf().await.ok()?;
             let part = buffered.split_inclusive(|byte| *byte == b'\n').next()?;
             let length = part.len();
@@ -94,8 +114,8 @@ impl Transport<RoleClient> for StdioTransport {
                     .get_or_insert_default()
                     .feed(&std::mem::take(&mut self.line));
             }
-            if ends_line && let Some(message) = self.finish_line() {
-                return Some(message);
+            if ends_line {
+                self.parsing = Some(self.finish_line());
             }
         }
     }

@@ -16,7 +16,7 @@ use serde_json::Value;
 use sse_stream::SseStream;
 use tokio::time::timeout;
 
-use crate::protocol::{Decoder, Progress};
+use crate::protocol::{Decoder, Progress, Size};
 use crate::surrogates::SurrogateJoiner;
 use crate::{Model, ModelError, OnDelta, failure};
 
@@ -44,6 +44,7 @@ impl Transport {
         let chunks = chunks(response.into_body(), self.silence_max);
         let mut events = pin!(SseStream::from_bytes_stream(chunks));
         let mut joiner = SurrogateJoiner::default();
+        let mut unmeasured = Size::default();
         while let Some(event) = events.next().await {
             let event = event.map_err(stream_error)?;
             let data = match event.data {
@@ -54,16 +55,17 @@ impl Transport {
                 Some(data) if !data.is_empty() && event.event.as_deref() != Some("ping") => data,
                 _ => continue,
             };
+            unmeasured.admit(&data, decoder)?;
             for data in joiner.push(data).into_iter().flatten() {
                 if feed(model, &data, decoder, on_delta)? == Progress::Finished {
-                    return Ok(());
+                    return Size::check_retained(decoder);
                 }
             }
         }
         if let Some(data) = joiner.finish() {
             feed(model, &data, decoder, on_delta)?;
         }
-        Ok(())
+        Size::check_retained(decoder)
     }
 
     async fn send(&self, model: &Model, body: Bytes) -> Result<Response<Incoming>, ModelError> {

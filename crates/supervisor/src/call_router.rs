@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use base::erased::spawn_blocking;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rustix::process::Pid;
 use tokio::sync::mpsc;
-use worker_protocol::{BlockingCall, BlockingReply, ToWorker, from_worker, to_worker};
+use worker_protocol::{BlockingCall, BlockingReply, Call, ToWorker, from_worker, to_worker};
 
 use super::host::{
     BlockingResult, CallHandler, CallMessage, ProtocolViolation, RunHost, WorkerSender,
@@ -16,6 +17,14 @@ use super::host::{
 use crate::process::child::Sender;
 use crate::process::memory::MemoryEstimator;
 use crate::reply_queue::ReplyQueue;
+
+/// A handler classifies and hashes a call, which for this many bytes takes about a millisecond.
+const INLINE_CALL_BYTES_MAX: usize = 128 << 10;
+
+/// Whether a call needs [`CallRouter::take_large`].
+pub fn is_large(call: &Call) -> bool {
+    call.request.len() + call.body.as_ref().map_or(0, Vec::len) > INLINE_CALL_BYTES_MAX
+}
 
 /// Routes a run's host calls and their replies. It is set up lazily, so it costs nothing if the run makes no calls.
 pub struct CallRouter<'a> {
@@ -99,13 +108,34 @@ impl<'a> CallRouter<'a> {
             }
             _ => return Ok(()),
         };
-        if let Some(unread) = &self.unread {
-            unread.require_within(self.unread_bytes_max)?;
-        }
         self.calls()?.take(message)
     }
 
+    /// Like [`Self::take`], but on another thread. The run's deadline waits meanwhile, so this joins no queue; a run has
+    /// one such thread at most.
+    pub fn take_large(&mut self, call: Call) -> BoxFuture<'_, Result<(), ProtocolViolation>> {
+        let prepared = self.calls().map(drop);
+        let calls = &mut self.calls;
+        Box::pin(async move {
+            prepared?;
+            let mut handler = calls.take().expect("initialized above");
+            let span = tracing::Span::current();
+            let taking = spawn_blocking(move || {
+                let taken = span.in_scope(|| handler.take(CallMessage::Call(call)));
+                (handler, taken)
+            });
+            let failed = |_| ProtocolViolation("made a call that the node failed to handle");
+            let (handler, taken) = taking.await.map_err(failed)?;
+            *calls = Some(handler);
+            taken
+        })
+    }
+
+    /// The handler of the next message.
     fn calls(&mut self) -> Result<&mut Box<dyn CallHandler>, ProtocolViolation> {
+        if let Some(unread) = &self.unread {
+            unread.require_within(self.unread_bytes_max)?;
+        }
         if self.calls.is_none() {
             let to_code = self.reply_queues()?.0.clone();
             self.calls = Some(self.host.calls(to_code));

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use worker_protocol::{Fatal, FatalKind, Language, Limits, Run, ToWorker, from_worker, to_worker};
 
-use super::call_router::CallRouter;
+use super::call_router::{self, CallRouter};
 use super::printer::Printer;
 use super::{OomCause, Outcome, RunAction, RunHost, RunLimits, RunRequest, timeout_report};
 use crate::process::child::{Child, ReadError};
@@ -160,10 +160,16 @@ pub async fn drive(
                 Ok(Some(from_worker::Frame::Fatal(fatal))) => {
                     return ChannelOutcome::Outcome(fatal_outcome(fatal));
                 }
-                Ok(Some(other)) => if let Err(violation) = router.take(other) {
-                    let message = Some(violation.to_string());
-                    return ChannelOutcome::Outcome(Outcome::Crashed { signal: None, message });
-                },
+                Ok(Some(other)) => {
+                    let taken = match other {
+                        from_worker::Frame::Call(call) if call_router::is_large(&call) => router.take_large(call).await,
+                        other => router.take(other),
+                    };
+                    if let Err(violation) = taken {
+                        let message = Some(violation.to_string());
+                        return ChannelOutcome::Outcome(Outcome::Crashed { signal: None, message });
+                    }
+                }
                 // Ignore unknown frames: they cannot end a run.
                 Ok(None) => {}
                 Err(ReadError::Closed) => {

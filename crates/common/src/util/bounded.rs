@@ -93,6 +93,16 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for List<T, MA
     }
 }
 
+/// Reads a [`List`] into a field with `#[serde(deserialize_with = "bounded::list::<_, _, MAX>")]`.
+///
+/// # Errors
+/// The value is not such a list.
+pub fn list<'de, D: Deserializer<'de>, T: Deserialize<'de>, const MAX: usize>(
+    deserializer: D,
+) -> Result<Vec<T>, D::Error> {
+    List::<T, MAX>::deserialize(deserializer).map(|list| list.0)
+}
+
 struct ListVisitor<T> {
     items_max: usize,
     item: PhantomData<T>,

@@ -10,6 +10,7 @@ pub mod error_chain;
 pub mod escape;
 pub mod file_text;
 pub mod hex;
+pub mod json_document;
 pub mod json_text;
 pub mod lenient;
 pub mod media_type;

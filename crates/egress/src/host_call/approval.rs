@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::ApprovalSubject;
-use crate::net::{OutgoingRequest, WEB_SOCKET};
+use crate::net::{OutgoingRequest, WEB_SOCKET, counted_headers, counted_protocols};
 use crate::policy::Policy;
 use crate::{Failure, FailureCode};
 
@@ -18,9 +18,9 @@ pub const FETCH_TOOL: &str = "fetch";
 #[derive(Deserialize)]
 struct ScriptRequest {
     url: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "counted_headers")]
     headers: Vec<(String, String)>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "counted_protocols")]
     protocols: Vec<String>,
 }
 

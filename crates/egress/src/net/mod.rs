@@ -44,11 +44,13 @@ pub use get::{Download, GetOutcome, Refusal, retry_after};
 pub use peer_socket::PeerSocket;
 use pool::Pool;
 pub(super) use request::OutgoingRequest;
+pub(crate) use request::counted_headers;
 pub use sockets::Sockets;
 use sockets::SystemSockets;
 use tls::Tls;
 use tokio::time::Duration;
 pub(super) use web_socket::WEB_SOCKET;
+pub(crate) use web_socket::counted_protocols;
 
 use super::Failure;
 use super::secrets::Secrets;

@@ -7,7 +7,8 @@ use axum::http::header::{
     PROXY_AUTHORIZATION, RANGE, TRANSFER_ENCODING, UPGRADE, USER_AGENT,
 };
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
-use serde::Deserialize;
+use common::util::bounded;
+use serde::{Deserialize, Deserializer};
 use url::{Position, Url};
 
 use super::certificate_rules::CertificateRules;
@@ -27,7 +28,7 @@ struct FetchRequest<'a> {
     method: Cow<'a, str>,
     #[serde(borrow)]
     url: Cow<'a, str>,
-    #[serde(borrow, default)]
+    #[serde(borrow, default, deserialize_with = "counted_headers")]
     headers: Headers<'a>,
     /// The length of the body in bytes, if known.
     length: Option<u64>,
@@ -43,6 +44,14 @@ struct FetchRequest<'a> {
 
 /// Header names and values. Each character of a value represents one byte (Latin-1).
 pub type Headers<'a> = Vec<(Cow<'a, str>, Cow<'a, str>)>;
+
+/// Reads headers, and stops after the most that a request may have.
+pub(crate) fn counted_headers<'de, D: Deserializer<'de>, Text: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<Vec<(Text, Text)>, D::Error> {
+    bounded::list::<_, _, HEADERS_MAX>(deserializer)
+        .map_err(|error| serde::de::Error::custom(format!("invalid or too many headers: {error}")))
+}
 
 /// A validated outbound request, without its body.
 pub struct OutgoingRequest {

@@ -7,7 +7,8 @@ use axum::http::header::{
     SEC_WEBSOCKET_VERSION, UPGRADE,
 };
 use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
-use serde::{Deserialize, Serialize};
+use common::util::bounded;
+use serde::{Deserialize, Deserializer, Serialize};
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
@@ -23,17 +24,25 @@ use crate::{CallContext, CallEnd, CallLogEntry, Exchange, Failure, FailureCode};
 
 /// The pseudo-method that identifies a WebSocket in rules and call records.
 pub const WEB_SOCKET: &str = "WEBSOCKET";
+const PROTOCOLS_MAX: usize = 4096;
 
 #[derive(Deserialize)]
 struct WebSocketRequest<'a> {
     #[serde(borrow)]
     url: Cow<'a, str>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "counted_protocols")]
     protocols: Vec<String>,
-    #[serde(borrow, default)]
+    #[serde(borrow, default, deserialize_with = "super::counted_headers")]
     headers: Headers<'a>,
     #[serde(default)]
     certificate_rules: CertificateRules,
+}
+
+/// Reads subprotocols, and stops after the most that a request may offer.
+pub(crate) fn counted_protocols<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<String>, D::Error> {
+    bounded::list::<_, _, PROTOCOLS_MAX>(deserializer)
 }
 
 #[derive(Serialize)]

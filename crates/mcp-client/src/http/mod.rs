@@ -184,6 +184,14 @@ impl Endpoint {
         Ok(response)
     }
 
+    async fn parse(&self, body: Bytes) -> Option<ServerJsonRpcMessage> {
+        let bytes = body.len();
+        let parsing = self
+            .server
+            .offload(bytes, move |server| incoming::parse(server, &body));
+        parsing.await
+    }
+
     /// Reads an error response to the request `id`. Also returns the body if that is a JSON-RPC message.
     async fn refusal(
         &self,
@@ -193,9 +201,10 @@ impl Endpoint {
         let status = response.status();
         let headers = response.headers().clone();
         let body = read_body(response, self.bytes_max()).await.ok();
-        let message = body
-            .as_ref()
-            .and_then(|body| incoming::parse(&self.server, body));
+        let message = match &body {
+            Some(body) => self.parse(body.clone()).await,
+            None => None,
+        };
         let is_reply = match &message {
             Some(ServerJsonRpcMessage::Error(reply)) => {
                 reply.id.is_some() && reply.id.as_ref() == id
@@ -260,7 +269,7 @@ impl Endpoint {
         let body = read_body(response, self.bytes_max())
             .await
             .map_err(HttpFailure::Http)?;
-        let reply = match incoming::parse(&self.server, &body) {
+        let reply = match self.parse(body).await {
             Some(ServerJsonRpcMessage::Error(reply)) => {
                 ServerJsonRpcMessage::error(reply.error, id)
             }
@@ -274,6 +283,7 @@ impl Endpoint {
     fn events(&self, response: Response<Incoming>, request: Option<RequestId>) -> EventStream {
         let server = Arc::clone(&self.server);
         let bytes_max = self.bytes_max();
+        let may_have_address = request.is_none();
         let mut parser = EventParser::default();
         let chunks = response.into_body().into_data_stream();
         let batches = chunks.scan(false, move |has_failed, chunk| {
@@ -288,22 +298,31 @@ impl Endpoint {
             *has_failed = parsed.iter().any(Result::is_err);
             let events =
                 parsed.into_iter().map(|event| match (event, &request) {
-                    (Ok(event), None) if event.event.as_deref() == Some(sse::ENDPOINT_EVENT) => {
-                        Ok(event)
-                    }
-                    (Ok(mut event), _) => {
-                        event.data = event
-                            .data
-                            .and_then(|data| incoming::rewrite(&server, data.as_bytes()));
-                        Ok(event)
-                    }
+                    (Ok(event), _) => Ok(event),
                     (Err(_), Some(id)) => Ok(Sse::default()
                         .data(json!(incoming::oversized_reply(id.clone())).to_string())),
                     (Err(error), None) => Err(SseError::Body(Box::new(error))),
                 });
             future::ready(Some(events.collect::<Vec<_>>()))
         });
-        batches.flat_map(futures::stream::iter).boxed()
+        let rewrite = move |event: Result<Sse, SseError>| {
+            let server = Arc::clone(&server);
+            async move {
+                let mut event = event?;
+                let is_address =
+                    may_have_address && event.event.as_deref() == Some(sse::ENDPOINT_EVENT);
+                if !is_address && let Some(data) = event.data.take() {
+                    let bytes = data.len();
+                    let work = move |server: &Server| incoming::rewrite(server, data.as_bytes());
+                    event.data = server.offload(bytes, work).await;
+                }
+                Ok(event)
+            }
+        };
+        batches
+            .flat_map(futures::stream::iter)
+            .then(rewrite)
+            .boxed()
     }
 
     fn headers(&self, session_id: Option<&str>, extra: Headers) -> Result<HeaderMap, HttpFailure> {

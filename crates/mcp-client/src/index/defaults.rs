@@ -60,7 +60,7 @@ fn branches<'a>(schema: &'a Value, keyword: &str) -> std::slice::Iter<'a, Value>
 mod tests {
     use serde_json::json;
 
-    use super::super::arguments::ArgumentValidator;
+    use super::super::tests::tool;
 
     #[test]
     fn a_required_field_with_a_default_may_be_omitted() {
@@ -94,8 +94,7 @@ mod tests {
             (json!({"not": plain}), json!({}), true),
         ] {
             schema["$defs"] = json!({"scale": {"default": "css"}});
-            let outcome =
-                ArgumentValidator::new(schema.as_object().unwrap(), true).validate(&arguments);
+            let outcome = tool(schema.clone()).validate(&arguments);
             assert_eq!(
                 outcome.is_ok(),
                 is_valid,

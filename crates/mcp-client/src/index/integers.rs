@@ -6,12 +6,13 @@
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
-use boon::{SchemaIndex, Schemas};
-use serde_json::{Map, Value, json};
+use common::util::json_document::{Document, Node};
+use serde_json::Value;
+use tokio_util::sync::CancellationToken;
 
-use super::arguments::compile;
-use super::simplify::{PATTERN_BYTES_MAX, PATTERNS_MAX};
-use crate::json::{Document, Node};
+use super::effort::Effort;
+use super::pattern::{Caches, Patterns};
+use crate::Schema;
 
 /// JavaScript's `Number.MAX_SAFE_INTEGER`.
 pub(super) const SAFE_INTEGER_MAX: u64 = (1 << 53) - 1;
@@ -19,6 +20,8 @@ const SAFE_DIGITS_MAX: usize = 15;
 /// Limits on the work and the stack that a schema can demand. Beyond them, strings stay strings.
 const STEPS_MAX: usize = 4_000_000;
 const DEPTH_MAX: usize = 600;
+/// The results for the parts of a smaller value are forgotten after it, because there may be millions of such values.
+const REMEMBERED_BYTES_MIN: usize = 1024;
 
 /// Whether JSON text has enough consecutive digits for [`unquote`] to do any work.
 pub(super) fn may_apply(json: &str) -> bool {
@@ -28,14 +31,21 @@ pub(super) fn may_apply(json: &str) -> bool {
 }
 
 /// Returns the arguments with integers in place of their strings, or `None` if nothing changes.
-pub(super) fn unquote(schema: &Map<String, Value>, arguments: &Document) -> Option<String> {
-    arguments.nodes().find_map(quoted_integer)?;
-    let root = Value::Object(schema.clone());
+pub(super) fn unquote(
+    schema: &Schema,
+    arguments: &Document,
+    abandoned: &CancellationToken,
+) -> Option<String> {
+    arguments.root().descendants().find_map(quoted_integer)?;
+    let root = schema.tree();
     let mut matcher = Matcher {
         root: &root,
-        references: HashMap::new(),
-        patterns: HashMap::new(),
-        steps: 0,
+        large_fits: HashMap::new(),
+        small_fits: HashMap::new(),
+        patterns: Patterns::default(),
+        caches: Caches::default(),
+        effort: Effort::new(STEPS_MAX, abandoned),
+        is_interrupted: false,
     };
     let mut strings = matcher.fit(&root, arguments.root(), 0).conversions;
     if strings.is_empty() {
@@ -90,15 +100,36 @@ impl Fit {
 struct Matcher<'a> {
     root: &'a Value,
     /// Results by reference and position of the value. Recursive unions would otherwise take exponential time.
-    references: HashMap<(&'a str, usize), Fit>,
-    patterns: HashMap<&'a str, Option<(Schemas, SchemaIndex)>>,
-    steps: usize,
+    large_fits: Fits<'a>,
+    small_fits: Fits<'a>,
+    patterns: Patterns,
+    caches: Caches,
+    effort: Effort<'a>,
+    is_interrupted: bool,
+}
+
+type Fits<'a> = HashMap<(&'a str, usize), Fit>;
+
+fn is_small(node: Node<'_>) -> bool {
+    node.range().len() < REMEMBERED_BYTES_MIN
 }
 
 impl<'a> Matcher<'a> {
+    /// Returns whether the work may continue.
+    fn spend(&mut self, steps: usize) -> bool {
+        self.is_interrupted |= self.effort.spend(steps).is_err();
+        !self.is_interrupted
+    }
+
+    fn fits_of(&mut self, node: Node<'_>) -> &mut Fits<'a> {
+        match is_small(node) {
+            true => &mut self.small_fits,
+            false => &mut self.large_fits,
+        }
+    }
+
     fn fit(&mut self, schema: &'a Value, node: Node<'_>, depth: usize) -> Fit {
-        self.steps += 1;
-        if self.steps > STEPS_MAX || depth > DEPTH_MAX {
+        if !self.spend(1) || depth > DEPTH_MAX {
             return Fit::default();
         }
         let mut fit = self.own_fit(schema, node);
@@ -118,9 +149,7 @@ impl<'a> Matcher<'a> {
             }
             fit.include(best.unwrap_or_default());
         }
-        for (schema, child) in self.child_schemas(schema, node) {
-            fit.include(self.fit(schema, child, depth + 1));
-        }
+        fit.include(self.children_fit(schema, node, depth + 1));
         fit
     }
 
@@ -128,17 +157,17 @@ impl<'a> Matcher<'a> {
     fn own_fit(&mut self, schema: &Value, node: Node<'_>) -> Fit {
         let mut fit = Fit::default();
         let required = list(&schema["required"]);
-        self.steps +=
-            required.len() + (list(&schema["enum"]).len() + list(&schema["type"]).len()) / 16;
+        self.spend(
+            required.len() + (list(&schema["enum"]).len() + list(&schema["type"]).len()) / 16,
+        );
         if node.is_object() {
-            let keys: HashSet<_> = node.children().map(Node::key).collect();
-            fit.violations = required
-                .iter()
-                .filter_map(Value::as_str)
-                .filter(|name| !keys.contains(*name))
-                .count();
+            let mut missing: HashSet<_> = required.iter().filter_map(Value::as_str).collect();
+            for member in node.children().take_while(|_| !required.is_empty()) {
+                missing.remove(&*member.key());
+            }
+            fit.violations = missing.len();
         } else if !node.is_array() {
-            self.steps += node.text().len() / 256;
+            self.spend(node.text().len() / 256);
         }
         if !accepts(schema, node.text()) {
             if quoted_integer(node).is_some_and(|literal| accepts(schema, literal)) {
@@ -152,10 +181,10 @@ impl<'a> Matcher<'a> {
 
     fn reference_fit(&mut self, reference: &'a str, node: Node<'_>, depth: usize) -> Fit {
         let key = (reference, node.range().start);
-        self.steps += 4 + reference.len() / 64;
-        if let Some(known) = self.references.get(&key) {
-            self.steps += known.conversions.len();
-            return known.clone();
+        self.spend(4 + reference.len() / 64);
+        if let Some(known) = self.fits_of(node).get(&key).cloned() {
+            self.spend(known.conversions.len());
+            return known;
         }
         let root = self.root;
         let Some(target) = reference
@@ -165,27 +194,22 @@ impl<'a> Matcher<'a> {
             return Fit::default();
         };
         // A reference that leads back to itself finds this entry.
-        self.references.insert(key, Fit::default());
+        self.fits_of(node).insert(key, Fit::default());
         let fit = self.fit(target, node, depth);
-        self.steps += fit.conversions.len();
-        self.references.insert(key, fit.clone());
+        self.spend(fit.conversions.len());
+        self.fits_of(node).insert(key, fit.clone());
         fit
     }
 
-    /// Pairs the items or members of a value with the subschemas that apply to them.
-    fn child_schemas<'n>(
-        &mut self,
-        schema: &'a Value,
-        node: Node<'n>,
-    ) -> Vec<(&'a Value, Node<'n>)> {
+    /// Checks the items or members of a value against the subschemas that apply to them.
+    fn children_fit(&mut self, schema: &'a Value, node: Node<'_>, depth: usize) -> Fit {
         let (tuple, rest) = match &schema["items"] {
             Value::Array(tuple) => (tuple.as_slice(), schema.get("additionalItems")),
             _ => (list(&schema["prefixItems"]), schema.get("items")),
         };
-        let mut pairs = Vec::new();
+        let mut fit = Fit::default();
         for (position, child) in node.children().enumerate() {
-            self.steps += 1 + child.key_text().len() / 256;
-            if self.steps > STEPS_MAX {
+            if !self.spend(1 + child.key_text().len() / 256) {
                 break;
             }
             let subschema = if node.is_array() {
@@ -193,9 +217,14 @@ impl<'a> Matcher<'a> {
             } else {
                 self.member_schema(schema, &child.key())
             };
-            pairs.extend(subschema.map(|subschema| (subschema, child)));
+            if !is_small(node) && !self.small_fits.is_empty() {
+                self.small_fits = HashMap::new();
+            }
+            if let Some(subschema) = subschema {
+                fit.include(self.fit(subschema, child, depth));
+            }
         }
-        pairs
+        fit
     }
 
     fn member_schema(&mut self, schema: &'a Value, name: &str) -> Option<&'a Value> {
@@ -207,16 +236,12 @@ impl<'a> Matcher<'a> {
             .into_iter()
             .flatten()
         {
-            self.steps += 1 + name.len() / 16;
-            if self.patterns.len() >= PATTERNS_MAX || pattern.len() > PATTERN_BYTES_MAX {
-                return None;
-            }
-            let compiled = self
-                .patterns
-                .entry(pattern.as_str())
-                .or_insert_with(|| compile(json!({"pattern": pattern})));
-            let (schemas, index) = compiled.as_ref()?;
-            if schemas.validate(&Value::from(name), *index).is_ok() {
+            self.spend(1).then_some(())?;
+            let compiled = self.patterns.get(pattern)?;
+            if compiled
+                .is_match(name, &mut self.caches, &mut self.effort)
+                .ok()?
+            {
                 return Some(subschema);
             }
         }

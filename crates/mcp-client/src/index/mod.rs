@@ -3,24 +3,38 @@
 //! Everything here comes from a server that the node does not trust, so each result is bounded in size and time.
 
 mod arguments;
+mod check;
 mod defaults;
+mod effort;
 mod integers;
 pub mod names;
+mod pattern;
+mod rules;
 mod search;
 mod signature;
 mod simplify;
 #[cfg(test)]
 mod tests;
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use serde_json::Value;
+use common::util::json_document::Document;
+use tokio_util::sync::CancellationToken;
 
 use self::arguments::ArgumentValidator;
+use self::effort::{Effort, Interruption};
 use self::search::Terms;
 pub use self::search::search;
-use crate::json::Document;
 use crate::{Arguments, Catalog, Tool};
+
+/// Maximum work of a validation: a few seconds. Ordinary schemas take one to five steps for each byte.
+const STEPS_MAX: usize = 128 << 20;
+/// The work and the arguments that take well below a millisecond.
+const QUICK_STEPS_MAX: usize = 16 << 10;
+const QUICK_BYTES_MAX: usize = 16 << 10;
+/// Maximum memory of the validators that an index retains. Further ones are compiled for each call.
+const VALIDATORS_BYTES_MAX: usize = 16 << 20;
 
 /// The tools of one server. Validators and search terms are built when they are first needed.
 pub struct ToolIndex {
@@ -32,7 +46,9 @@ pub struct IndexedTool {
     server: String,
     tool: Tool,
     is_ambiguous: bool,
-    validator: OnceLock<ArgumentValidator>,
+    validator: OnceLock<Arc<ArgumentValidator>>,
+    /// The memory of the retained validators of all tools in the index.
+    validators_bytes: Arc<AtomicUsize>,
     terms: OnceLock<Terms>,
 }
 
@@ -49,12 +65,14 @@ impl ToolIndex {
     /// Indexes the tools that `server` has listed. With an empty `server`, they are direct members of `tools`.
     pub fn new(server: &str, catalog: &Catalog) -> Self {
         let ambiguous = names::ambiguous(catalog.tools().iter().map(|tool| tool.name.as_str()));
+        let validators_bytes = Arc::new(AtomicUsize::new(0));
         let index = |tool: &Tool| {
             Arc::new(IndexedTool {
                 server: server.to_owned(),
                 tool: tool.clone(),
                 is_ambiguous: ambiguous.contains(&tool.name),
                 validator: OnceLock::new(),
+                validators_bytes: Arc::clone(&validators_bytes),
                 terms: OnceLock::new(),
             })
         };
@@ -115,43 +133,76 @@ impl IndexedTool {
         self.tool.is_read_only
     }
 
-    /// Whether validating these arguments is quick enough for an async task. The first validation is not, because
-    /// it compiles the schema.
-    pub fn validates_quickly(&self, json: &str) -> bool {
-        self.validator
-            .get()
-            .is_some_and(|validator| validator.is_quick(json.len()))
-            && !integers::may_apply(json)
-    }
-
-    /// Parses and validates arguments. A string that spells a large integer becomes one where the schema demands it.
-    ///
-    /// # Errors
-    /// The text is not JSON, or it fails the checks.
-    pub fn arguments(&self, json: &str, checks: Checks) -> Result<Arguments, String> {
-        let document = Document::parse(json).map_err(|error| error.to_string())?;
-        let arguments = match integers::unquote(&self.tool.input_schema, &document) {
-            Some(converted) => Arguments::parse(&converted)?,
-            None => Arguments::of(&document)?,
-        };
-        match checks {
-            Checks::Schema => self.validate(&arguments.approximation)?,
-            Checks::Spelling => self.validator().check_spelling(&arguments.approximation)?,
+    /// Returns the arguments if they are valid, and if finding that out is quick enough for an async task. The first
+    /// validation is not, because it compiles the schema.
+    pub fn quick_arguments(&self, json: &str, checks: Checks) -> Option<Arguments> {
+        let validator = self.validator.get()?;
+        if json.len() > QUICK_BYTES_MAX || integers::may_apply(json) {
+            return None;
         }
-        Ok(arguments)
+        let document = Document::parse(json).ok()?;
+        let arguments = Arguments::of(&document).ok()?;
+        let never = CancellationToken::new();
+        let mut effort = Effort::new(QUICK_STEPS_MAX, &never);
+        let problem = validator.problem(document.root(), checks, &mut effort);
+        (problem == Ok(None)).then_some(arguments)
     }
 
-    /// Validates arguments against the tool's schema.
+    /// Parses and validates arguments, which can take seconds unless the caller cancels `abandoned`. A string that
+    /// spells a large integer becomes one where the schema demands it.
     ///
     /// # Errors
-    /// Returns what is wrong, with the nearest valid name for each unknown field.
-    pub fn validate(&self, arguments: &Value) -> Result<(), String> {
-        self.validator().validate(arguments)
+    /// The text is not JSON, or it fails the checks. The reason names the nearest valid name for each unknown field.
+    pub fn arguments(
+        &self,
+        json: &str,
+        checks: Checks,
+        abandoned: &CancellationToken,
+    ) -> Result<Arguments, String> {
+        self.arguments_within(json, checks, STEPS_MAX, abandoned)
     }
 
-    fn validator(&self) -> &ArgumentValidator {
-        let compile = || ArgumentValidator::new(&self.tool.input_schema, self.fills_defaults());
-        self.validator.get_or_init(compile)
+    fn arguments_within(
+        &self,
+        json: &str,
+        checks: Checks,
+        steps_max: usize,
+        abandoned: &CancellationToken,
+    ) -> Result<Arguments, String> {
+        let parse = |json: &str| Document::parse(json).map_err(|error| error.to_string());
+        let mut document = parse(json)?;
+        if let Some(converted) = integers::unquote(&self.tool.input_schema, &document, abandoned) {
+            drop(document);
+            document = parse(&converted)?;
+        }
+        let arguments = Arguments::of(&document)?;
+        let mut effort = Effort::new(steps_max, abandoned);
+        match self.validator().problem(document.root(), checks, &mut effort) {
+            Ok(None) => Ok(arguments),
+            Ok(Some(problem)) => Err(problem),
+            Err(Interruption::TooComplex) if self.is_validated_again() => Ok(arguments),
+            Err(Interruption::TooComplex) => Err(
+                "checking them against the tool's schema takes too long; pass less in one call, or simplify the schema"
+                    .to_owned(),
+            ),
+            Err(Interruption::Abandoned) => Err("the call was cancelled".to_owned()),
+        }
+    }
+
+    fn validator(&self) -> Arc<ArgumentValidator> {
+        if let Some(validator) = self.validator.get() {
+            return Arc::clone(validator);
+        }
+        let schema = self.tool.input_schema.tree();
+        let validator = Arc::new(ArgumentValidator::new(&schema, self.is_validated_again()));
+        let retained_bytes = self.validators_bytes.load(Ordering::Relaxed);
+        if retained_bytes + validator.bytes <= VALIDATORS_BYTES_MAX
+            && self.validator.set(Arc::clone(&validator)).is_ok()
+        {
+            self.validators_bytes
+                .fetch_add(validator.bytes, Ordering::Relaxed);
+        }
+        validator
     }
 
     /// The tool's TypeScript signature, with its description as a comment.
@@ -166,11 +217,11 @@ impl IndexedTool {
     }
 
     fn signature_parts(&self) -> signature::Signature {
-        signature::of_tool(&self.expression(), &self.tool, self.fills_defaults())
+        signature::of_tool(&self.expression(), &self.tool, self.is_validated_again())
     }
 
-    /// A server validates its arguments again, but a client's function may rely on every field that it requires.
-    fn fills_defaults(&self) -> bool {
+    /// A server validates its arguments again and fills in defaults, but a client's function may rely on its schema.
+    fn is_validated_again(&self) -> bool {
         !self.server.is_empty()
     }
 

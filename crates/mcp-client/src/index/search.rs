@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use common::util::bm25;
-use serde_json::Value;
+use common::util::json_document::Node;
 
 use super::{IndexedTool, names};
 use crate::Tool;
@@ -53,12 +53,10 @@ impl Terms {
         add(&tool.name, NAME_WEIGHT);
         add(server, NAME_WEIGHT / 2.0);
         add(&tool.description, 1.0);
-        let fields = tool
-            .input_schema
-            .get("properties")
-            .and_then(Value::as_object);
-        for name in fields.into_iter().flat_map(|it| it.keys()).take(WORDS_MAX) {
-            add(name, 0.5);
+        let schema = tool.input_schema.document();
+        let fields = schema.root().get("properties");
+        for field in fields.into_iter().flat_map(Node::children).take(WORDS_MAX) {
+            add(&field.key(), 0.5);
         }
         let length = weights.values().sum();
         Self { weights, length }

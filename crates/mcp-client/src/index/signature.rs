@@ -83,7 +83,7 @@ pub(super) fn of_tool(expression: &str, tool: &Tool, fills_defaults: bool) -> Si
         Some(comment) => format!("{comment}\n"),
         None => String::new(),
     };
-    let mut input = simplify(&tool.input_schema, |_| false).schema;
+    let mut input = simplify(&tool.input_schema.tree(), &mut |_| false).schema;
     if fills_defaults {
         super::defaults::make_optional(&mut input);
     }
@@ -104,7 +104,7 @@ pub(super) fn of_tool(expression: &str, tool: &Tool, fills_defaults: bool) -> Si
         (false, false) => None,
     };
     let result = match &tool.output_schema {
-        Some(schema) => bounded_type(&simplify(schema, |_| false).schema),
+        Some(schema) => bounded_type(&simplify(&schema.tree(), &mut |_| false).schema),
         None => "unknown".to_owned(),
     };
     head.push_str(&ellipsize_bytes(expression, 600));

@@ -6,58 +6,55 @@
 
 use serde_json::{Map, Value, json};
 
+use super::rules::TYPES;
+
 /// Maximum number of subschemas and enumerated values in the result.
 const NODES_MAX: usize = 4000;
 const DEPTH_MAX: usize = 24;
-/// Maximum number of patterns, each of which is compiled.
-pub(super) const PATTERNS_MAX: usize = 64;
-pub(super) const PATTERN_BYTES_MAX: usize = 1024;
 /// Maximum total size of the text in the result. A reference would otherwise multiply a large definition.
 const TEXT_BYTES_MAX: usize = 512 << 10;
-const TYPES: [&str; 7] = [
-    "array", "boolean", "integer", "null", "number", "object", "string",
-];
 
 /// A schema without references.
 pub(super) struct Simplified {
     pub schema: Value,
-    /// A measure of the work that validation does for each byte of the arguments.
+    /// About the number of its subschemas.
     pub nodes: usize,
+    /// The size of the text in it.
+    pub text_bytes: usize,
 }
 
 /// Simplifies a schema. A pattern is kept only if `is_pattern_usable`.
 pub(super) fn simplify(
-    root: &Map<String, Value>,
-    is_pattern_usable: fn(&str) -> bool,
+    root: &Value,
+    is_pattern_usable: &mut dyn FnMut(&str) -> bool,
 ) -> Simplified {
-    let root = Value::Object(root.clone());
     let mut simplifier = Simplifier {
-        root: &root,
+        root,
         is_pattern_usable,
         expanding: vec!["#"],
         nodes: 0,
-        patterns: 0,
         text_bytes: 0,
         omissions: 0,
     };
-    let schema = simplifier.schema(&root, 0);
-    let nodes = simplifier.nodes + 16 * simplifier.patterns;
-    Simplified { schema, nodes }
+    Simplified {
+        schema: simplifier.schema(root, 0),
+        nodes: simplifier.nodes,
+        text_bytes: simplifier.text_bytes.min(TEXT_BYTES_MAX),
+    }
 }
 
-struct Simplifier<'a> {
+struct Simplifier<'a, 'f> {
     root: &'a Value,
-    is_pattern_usable: fn(&str) -> bool,
+    is_pattern_usable: &'f mut dyn FnMut(&str) -> bool,
     /// The references that are being inlined, outermost first.
     expanding: Vec<&'a str>,
     nodes: usize,
-    patterns: usize,
     text_bytes: usize,
     /// How many constraints have been left out so far.
     omissions: usize,
 }
 
-impl<'a> Simplifier<'a> {
+impl<'a> Simplifier<'a, '_> {
     fn omit(&mut self) -> Option<Value> {
         self.omissions += 1;
         None
@@ -82,6 +79,7 @@ impl<'a> Simplifier<'a> {
             Value::Object(keywords) if !is_too_large => keywords,
             _ => return self.omit().unwrap_or(Value::Bool(true)),
         };
+        self.nodes += keywords.len() / 32;
         let mut result = Map::new();
         for (keyword, value) in keywords {
             let simplified = self.keyword(keyword, value, depth + 1);
@@ -123,11 +121,13 @@ impl<'a> Simplifier<'a> {
         match (keyword, value) {
             ("description", Value::String(_)) | ("default" | "const", _) => self.copy(value),
             ("type", _) if is_type(value) => Some(value.clone()),
-            ("type", Value::Array(types)) if !types.is_empty() && types.iter().all(is_type) => {
-                let named = TYPES
-                    .into_iter()
-                    .filter(|name| types.iter().any(|it| it == name));
-                Some(named.collect())
+            ("type", Value::Array(types))
+                if (1..=16).contains(&types.len()) && types.iter().all(is_type) =>
+            {
+                let mut names: Vec<_> = types.iter().filter_map(Value::as_str).collect();
+                names.sort_unstable();
+                names.dedup();
+                Some(names.into())
             }
             ("enum", Value::Array(values)) if values.len() <= NODES_MAX => {
                 self.nodes += values.len() / 16;
@@ -149,14 +149,10 @@ impl<'a> Simplifier<'a> {
             ) if value.is_u64() => Some(value.clone()),
             // A floating-point division would reject 0.3 as a multiple of 0.1.
             ("multipleOf", _) if value.as_u64().is_some_and(|it| it > 0) => Some(value.clone()),
-            ("pattern", Value::String(pattern))
-                if self.patterns < PATTERNS_MAX && pattern.len() <= PATTERN_BYTES_MAX =>
-            {
-                self.patterns += 1;
-                (self.is_pattern_usable)(pattern)
-                    .then(|| value.clone())
-                    .or_else(|| self.omit())
-            }
+            ("pattern", Value::String(pattern)) => match (self.is_pattern_usable)(pattern) {
+                true => self.copy(value),
+                false => self.omit(),
+            },
             ("properties", Value::Object(properties)) if properties.len() <= NODES_MAX => {
                 self.text_bytes += properties.keys().map(String::len).sum::<usize>();
                 if self.text_bytes > TEXT_BYTES_MAX {
@@ -190,6 +186,7 @@ impl<'a> Simplifier<'a> {
 
     /// Inlines a reference within the schema. A recursive or external one accepts everything.
     fn reference(&mut self, reference: &'a str, depth: usize) -> Value {
+        self.nodes += reference.len() / 256;
         let root = self.root;
         let target = reference.strip_prefix('#').and_then(|it| root.pointer(it));
         let Some(target) = target.filter(|_| !self.expanding.contains(&reference)) else {

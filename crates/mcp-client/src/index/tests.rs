@@ -1,17 +1,45 @@
 use boon::{Compiler, Schemas};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
 
 fn index(tools: Value) -> ToolIndex {
-    let tools: Vec<rmcp::model::Tool> = serde_json::from_value(tools).unwrap();
-    ToolIndex::new(
-        "hub",
-        &Catalog::new(tools.into_iter().map(Tool::from).collect()),
-    )
+    let document = Document::parse(&tools.to_string()).unwrap();
+    let tools = document.root().children().map(crate::listing::usable_tool);
+    ToolIndex::new("hub", &Catalog::new(tools.map(Result::unwrap).collect()))
 }
 
-fn tool(schema: Value) -> Arc<IndexedTool> {
+impl IndexedTool {
+    pub(super) fn validate(&self, arguments: &Value) -> Result<(), String> {
+        self.validate_within(arguments, STEPS_MAX)
+    }
+
+    fn validate_within(&self, arguments: &Value, steps_max: usize) -> Result<(), String> {
+        let (json, never) = (arguments.to_string(), CancellationToken::new());
+        self.arguments_within(&json, Checks::Schema, steps_max, &never)
+            .map(drop)
+    }
+}
+
+/// A client's tool, whose arguments nobody validates again.
+fn client_tool(schema: &Value) -> Arc<IndexedTool> {
+    let document =
+        Document::parse(&json!({"name": "act", "inputSchema": schema}).to_string()).unwrap();
+    let tool = crate::listing::usable_tool(document.root()).unwrap();
+    Arc::clone(&ToolIndex::new("", &Catalog::new(vec![tool])).tools()[0])
+}
+
+/// Whether another implementation accepts a value.
+fn reference_validator(schema: &Value) -> impl Fn(&Value) -> bool + use<> {
+    let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
+    compiler
+        .add_resource("urn:original", schema.clone())
+        .unwrap();
+    let original = compiler.compile("urn:original", &mut schemas).unwrap();
+    move |value: &Value| schemas.validate(value, original).is_ok()
+}
+
+pub(super) fn tool(schema: Value) -> Arc<IndexedTool> {
     Arc::clone(&index(json!([{"name": "act", "inputSchema": schema}])).tools()[0])
 }
 
@@ -154,25 +182,212 @@ fn validation_never_rejects_what_the_original_schema_accepts() {
     for _ in 0..150 {
         let schema =
             json!({"properties": {"x": random.schema(3)}, "$defs": {"text": {"type": "string"}}});
-        let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
-        compiler
-            .add_resource("urn:original", schema.clone())
-            .unwrap();
-        let original = compiler.compile("urn:original", &mut schemas).unwrap();
+        let accepts = reference_validator(&schema);
         let tool = tool(schema.clone());
         assert!(tool.signature().ends_with("): Promise<unknown>"));
         for _ in 0..20 {
             let arguments = json!({"x": random.value(2)});
             if tool.validate(&arguments).is_err() {
                 rejected += 1;
-                assert!(
-                    schemas.validate(&arguments, original).is_err(),
-                    "{schema} {arguments}"
-                );
+                assert!(!accepts(&arguments), "{schema} {arguments}");
             }
         }
     }
     assert!(rejected > 200, "only {rejected} values were rejected");
+}
+
+impl Random {
+    /// A schema that simplification leaves whole.
+    fn plain_schema(&mut self, depth: u32) -> Value {
+        let (kind, size) = (self.below(if depth == 0 { 12 } else { 20 }), self.below(4));
+        let pick = |names: &[&'static str]| names[size as usize % names.len()];
+        match kind {
+            0 => json!({"type": pick(&["integer", "string", "array", "object"])}),
+            1 => json!({"type": ["null", "number", "boolean"]}),
+            2 => json!({"const": self.value(1)}),
+            3 => {
+                json!({"enum": [size as f64, "ab", {"b": 1, "a": 1}, [self.value(0), self.value(0)]]})
+            }
+            4 => {
+                json!({pick(&["minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum"]): self.below(4)})
+            }
+            5 => json!({pick(&["minLength", "maxLength"]): self.below(3)}),
+            6 => {
+                json!({pick(&["minItems", "maxItems", "minProperties", "maxProperties"]): self.below(4)})
+            }
+            7 => json!({"multipleOf": size + 1}),
+            8 => json!({"uniqueItems": true}),
+            9 => json!({"required": ["a", pick(&["b", "a"])]}),
+            10 => json!({"pattern": pick(&["^a", "b$", "^.$", "c"])}),
+            11 => json!(size > 0),
+            12 => json!({"not": self.plain_schema(depth - 1)}),
+            13 | 14 => {
+                json!({"anyOf": [self.plain_schema(depth - 1), self.plain_schema(depth - 1)]})
+            }
+            15 => json!({"allOf": [self.plain_schema(depth - 1), self.plain_schema(depth - 1)]}),
+            16 => {
+                json!({"prefixItems": [self.plain_schema(depth - 1)], "items": self.plain_schema(depth - 1)})
+            }
+            17 => json!({"propertyNames": self.plain_schema(depth - 1)}),
+            _ => json!({
+                "properties": {"a": self.plain_schema(depth - 1)},
+                "additionalProperties": self.plain_schema(depth - 1),
+            }),
+        }
+    }
+}
+
+#[test]
+fn validation_agrees_with_another_implementation() {
+    let seed = common::util::clock::now_ms();
+    println!("seed {seed}");
+    let mut random = Random(seed);
+    for _ in 0..400 {
+        let schema = json!({"properties": {"x": random.plain_schema(3)}});
+        let (accepts, tool) = (reference_validator(&schema), client_tool(&schema));
+        for _ in 0..20 {
+            let arguments = json!({"x": random.value(2)});
+            let outcome = tool.validate(&arguments);
+            assert_eq!(
+                outcome.is_ok(),
+                accepts(&arguments),
+                "{schema} {arguments}: {outcome:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn patterns_agree_with_another_implementation() {
+    let seed = common::util::clock::now_ms();
+    println!("seed {seed}");
+    let mut random = Random(seed);
+    let atoms = [
+        r"\p{Lu}",
+        r"\P{L}",
+        r"[\p{Greek}\d]",
+        "[^é]",
+        "é",
+        "(ü|ß😀)",
+        "[à-ÿ]",
+        ".",
+        r"\w",
+        r"[^\W]",
+        r"\S",
+        "(?i:Ü)",
+        r"\cJ",
+    ];
+    let characters = [
+        'a', 'Z', '7', ' ', '\n', 'é', 'ü', 'Ü', 'ß', 'Ω', 'ω', '中', '😀', '\u{d7ff}',
+    ];
+    for _ in 0..60 {
+        let mut pick = |parts: &[&'static str]| parts[random.below(parts.len() as u64) as usize];
+        let counts = ["", "*", "{1,2}"];
+        let parts = [
+            pick(&["^", ""]),
+            pick(&atoms),
+            pick(&counts),
+            pick(&atoms),
+            pick(&counts),
+            pick(&["$", ""]),
+        ];
+        let schema = json!({"properties": {"x": {"pattern": parts.concat()}}});
+        let (accepts, tool) = (reference_validator(&schema), client_tool(&schema));
+        for length in (0..40).map(|round| round % 4) {
+            let text: String = (0..length)
+                .map(|_| characters[random.below(characters.len() as u64) as usize])
+                .collect();
+            let arguments = json!({"x": text});
+            assert_eq!(
+                tool.validate(&arguments).is_ok(),
+                accepts(&arguments),
+                "{schema} {arguments}"
+            );
+        }
+    }
+}
+
+#[test]
+fn patterns_of_wide_classes_are_small_and_enforced() {
+    let fields = (0..64).map(|number| {
+        let pattern = format!(r"^[\p{{L}} ]{{1,{}}}$", 100 + number);
+        (format!("f{number}"), json!({"pattern": pattern}))
+    });
+    let tool = client_tool(&json!({"properties": Value::from_iter(fields)}));
+    assert_eq!(
+        tool.validate(&json!({"f0": "Zoë 中", "f63": "é".repeat(163)})),
+        Ok(())
+    );
+    for wrong in ["R2".to_owned(), "é".repeat(164), "😀".to_owned()] {
+        let reason = tool.validate(&json!({"f63": wrong})).unwrap_err();
+        assert!(reason.contains("does not match pattern"), "{reason}");
+    }
+    assert!(
+        tool.validator().bytes < 4 << 20,
+        "{}",
+        tool.validator().bytes
+    );
+
+    let huge = client_tool(
+        &json!({"properties": {"x": {"pattern": "((a{1000}){1000}){1000}", "type": "string"}}}),
+    );
+    assert_eq!(huge.validate(&json!({"x": "b"})), Ok(()));
+    assert!(huge.validate(&json!({"x": 1})).is_err());
+}
+
+#[test]
+fn work_follows_the_arguments_and_stops_at_the_first_violations() {
+    let choices: Vec<_> = (0..200)
+        .map(|number| json!({"const": format!("c{number}")}))
+        .collect();
+    let tool = client_tool(&json!({"properties": {"x": {"items": {"anyOf": choices}}}}));
+    let reason = tool
+        .validate_within(&json!({"x": vec![1; 10_000]}), 10_000)
+        .unwrap_err();
+    assert!(
+        reason.starts_with("at '/x/0': value must be 'c0'; "),
+        "{reason}"
+    );
+    assert_eq!(reason.matches("value must be").count(), 6);
+    assert_eq!(
+        tool.validate_within(&json!({"x": vec!["c199"; 10_000]}), 100_000),
+        Ok(())
+    );
+
+    let unique = client_tool(&json!({"properties": {"x": {"uniqueItems": true}}}));
+    let mut rows: Vec<_> = (0..5_000).map(|id| json!({"id": id, "a": 0})).collect();
+    rows.push(json!({"a": 0.0, "id": 7}));
+    let reason = unique
+        .validate_within(&json!({"x": rows}), 200_000)
+        .unwrap_err();
+    assert_eq!(reason, "at '/x': items at 7 and 5000 are equal");
+}
+
+#[test]
+fn endless_validation_is_cut_short() {
+    let bounds: Vec<_> = (0..1000)
+        .map(|number| json!({"minimum": -number}))
+        .collect();
+    let text: String = (0..2000_u32).map(|number| format!("{number:b}")).collect();
+    for (subschema, value) in [
+        (json!({"items": {"allOf": bounds}}), json!(vec![1; 1000])),
+        (json!({"pattern": "1[01]{500}x"}), json!(text)),
+    ] {
+        let (schema, arguments) = (json!({"properties": {"x": subschema}}), json!({"x": value}));
+        let reason = client_tool(&schema)
+            .validate_within(&arguments, 50_000)
+            .unwrap_err();
+        assert!(reason.contains("takes too long"), "{reason}");
+        assert_eq!(
+            tool(schema.clone()).validate_within(&arguments, 50_000),
+            Ok(())
+        );
+
+        let abandoned = CancellationToken::new();
+        abandoned.cancel();
+        let outcome = tool(schema).arguments(&arguments.to_string(), Checks::Schema, &abandoned);
+        assert_eq!(outcome.unwrap_err(), "the call was cancelled");
+    }
 }
 
 #[test]

@@ -4,7 +4,9 @@ use serde_json::{Map, Value};
 
 use super::json::{Json, object};
 use super::turns::{Part, Turn, non_blank, turns};
-use super::{Block, Content, Decoder, Progress, append, cut_off, parse_arguments, reply, text};
+use super::{
+    Block, Content, Decoder, Progress, Size, append, cut_off, parse_arguments, reply, text,
+};
 use crate::{Delta, Model, ModelError, OnDelta, Reply, Request, StopReason, ToolCall, Usage};
 
 pub(super) fn request<'a>(model: &'a Model, request: &Request<'a>) -> Json<'a> {
@@ -117,6 +119,13 @@ impl MessagesDecoder {
 }
 
 impl Decoder for MessagesDecoder {
+    fn measure(&self, size: &mut Size) {
+        for block in &self.blocks {
+            size.add_fields(&block.fields);
+            size.add_text(&block.input_json);
+        }
+    }
+
     fn event(&mut self, event: &Value, on_delta: &mut OnDelta<'_>) -> Result<Progress, ModelError> {
         match text(event, "type") {
             "message_start" => self.update_usage(&event["message"]["usage"]),

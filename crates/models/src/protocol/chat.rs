@@ -8,8 +8,8 @@ use super::chat_message::PartialMessage;
 use super::json::{Json, object};
 use super::turns::{Part, Turn, non_blank, turns, with_result_images};
 use super::{
-    Decoder, Progress, REPLY_BYTES_MAX, cut_off, items, local_id, openai_usage, parse_arguments,
-    stop_detail, text, too_large,
+    Decoder, Progress, REPLY_BYTES_MAX, Size, cut_off, items, local_id, openai_usage,
+    parse_arguments, stop_detail, text, too_large,
 };
 use crate::{
     AssistantMessage, Model, ModelError, NativeTurn, OnDelta, RawJson, Reply, Request, StopReason,
@@ -158,6 +158,14 @@ impl ChatDecoder {
 }
 
 impl Decoder for ChatDecoder {
+    fn measure(&self, size: &mut Size) {
+        self.message.measure(size);
+        for call in &self.calls {
+            size.add_fields(&call.extra);
+            size.add_text(&call.arguments);
+        }
+    }
+
     fn event(&mut self, event: &Value, on_delta: &mut OnDelta<'_>) -> Result<Progress, ModelError> {
         let choice = &event["choices"][0];
         for (key, value) in choice["delta"].as_object().into_iter().flatten() {

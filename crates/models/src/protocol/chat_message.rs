@@ -4,7 +4,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{append, items, text};
+use super::{Size, append, items, text};
 use crate::{Delta, OnDelta};
 
 /// The fields of a reasoning block whose text arrives in fragments.
@@ -52,6 +52,11 @@ impl PartialMessage {
             }
             _ => {}
         }
+    }
+
+    pub fn measure(&self, size: &mut Size) {
+        size.add_fields(&self.fields);
+        size.add_text(&self.thinking);
     }
 
     /// Returns the visible text, and the message in the form in which it is sent back.

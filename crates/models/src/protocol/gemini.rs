@@ -8,8 +8,8 @@ use serde_json::{Map, Value, json};
 use super::json::{Json, object};
 use super::turns::{Part, Turn, non_blank, turns, with_result_images};
 use super::{
-    Block, Content, Decoder, LOCAL_ID_PREFIX, Progress, append, count, cut_off, items, local_id,
-    reply, text,
+    Block, Content, Decoder, LOCAL_ID_PREFIX, Progress, Size, append, count, cut_off, items,
+    local_id, reply, text,
 };
 use crate::{Delta, Model, ModelError, OnDelta, Reply, Request, StopReason, ToolCall, Usage};
 
@@ -118,6 +118,12 @@ impl GeminiDecoder {
 }
 
 impl Decoder for GeminiDecoder {
+    fn measure(&self, size: &mut Size) {
+        for part in &self.parts {
+            size.add_fields(part);
+        }
+    }
+
     fn event(&mut self, event: &Value, on_delta: &mut OnDelta<'_>) -> Result<Progress, ModelError> {
         let candidate = &event["candidates"][0];
         for part in items(&candidate["content"]["parts"]) {

@@ -6,6 +6,7 @@ mod chat_message;
 mod gemini;
 mod json;
 mod responses;
+mod size;
 mod turns;
 
 use std::fmt::Display;
@@ -15,6 +16,7 @@ use common::util::json_text;
 use serde_json::Value;
 use url::Url;
 
+pub(crate) use self::size::Size;
 use crate::{
     AssistantMessage, Model, ModelError, NativeTurn, OnDelta, RawJson, Reply, Request, StopReason,
     ToolCall, Usage,
@@ -101,6 +103,9 @@ impl Protocol {
 /// Assembles a reply from the events of a stream. Unknown events are ignored.
 pub(crate) trait Decoder: Send {
     fn event(&mut self, event: &Value, on_delta: &mut OnDelta<'_>) -> Result<Progress, ModelError>;
+
+    /// Adds everything that grows with the stream to `size`.
+    fn measure(&self, size: &mut Size);
 
     /// Notes that the stream has ended with `[DONE]`.
     fn done(&mut self) {}

@@ -7,7 +7,8 @@ use serde_json::Value;
 use super::json::{Json, object};
 use super::turns::{Part, Turn, non_blank, turns, with_result_images};
 use super::{
-    Block, Content, Decoder, Progress, cut_off, items, openai_usage, parse_arguments, reply, text,
+    Block, Content, Decoder, Progress, Size, cut_off, items, openai_usage, parse_arguments, reply,
+    text,
 };
 use crate::{Delta, Model, ModelError, OnDelta, Reply, Request, StopReason, ToolCall, failure};
 
@@ -80,6 +81,14 @@ pub(super) struct ResponsesDecoder {
 }
 
 impl Decoder for ResponsesDecoder {
+    fn measure(&self, size: &mut Size) {
+        // The final response repeats the items.
+        let repeated = self.response.as_ref().filter(|_| self.output.is_empty());
+        for item in self.output.iter().chain(repeated) {
+            size.add_value(item);
+        }
+    }
+
     fn event(&mut self, event: &Value, on_delta: &mut OnDelta<'_>) -> Result<Progress, ModelError> {
         match text(event, "type") {
             "response.output_text.delta" | "response.refusal.delta" => {

@@ -6,14 +6,13 @@ use std::sync::{Arc, OnceLock};
 
 use common::config::ToolsConfig;
 use mcp_client::index::{ToolIndex, names};
-use mcp_client::{Catalog, Tool};
+use mcp_client::{Catalog, SCHEMA_BYTES_MAX, Schema, Tool};
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 use utoipa::ToSchema;
 use worker_protocol::Language;
 
 const TOOLS_MAX: usize = 256;
-const DECLARATIONS_BYTES_MAX: usize = 512 << 10;
+const DECLARATIONS_BYTES_MAX: usize = SCHEMA_BYTES_MAX;
 const NAME_BYTES_MAX: usize = 64;
 /// Properties that the `tools` object does not take for tools.
 const RESERVED_NAMES: [&str; 10] = [
@@ -55,11 +54,11 @@ pub struct ClientTool {
     /// the node refuses only misspelled fields, unless the call needs approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Object>)]
-    pub input_schema: Option<Arc<Map<String, Value>>>,
+    pub input_schema: Option<Schema>,
     /// The JSON Schema of the result, for the tool's signature. Results are not validated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Object>)]
-    pub output_schema: Option<Arc<Map<String, Value>>>,
+    pub output_schema: Option<Schema>,
     /// Whether a call may be repeated without a decision if its result is lost.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub safe: bool,
@@ -105,6 +104,9 @@ pub struct ClientTools {
     declared: Vec<ClientTool>,
     #[serde(skip)]
     index: OnceLock<ToolIndex>,
+    /// The names of the tools for which the client has a validator.
+    #[serde(skip)]
+    self_validating: OnceLock<HashSet<String>>,
 }
 
 impl fmt::Debug for ClientTools {
@@ -115,23 +117,28 @@ impl fmt::Debug for ClientTools {
 
 impl ClientTool {
     /// Whether the client has a validator, which may accept more than the JSON Schema can express.
-    pub(crate) fn has_own_validator(&self) -> bool {
-        let schema = self.input_schema.as_deref();
-        schema.and_then(|schema| schema.get(CLIENT_VALIDATES)) == Some(&Value::Bool(true))
+    fn has_own_validator(&self) -> bool {
+        let schema = self.input_schema.as_ref().map(Schema::document);
+        schema.is_some_and(|schema| {
+            let flag = schema.root().get(CLIENT_VALIDATES);
+            flag.is_some_and(|flag| flag.text() == "true")
+        })
     }
 
     /// The schema for the signature, which would show no parameter for a tool that takes any object.
-    fn explicit_input_schema(&self) -> Arc<Map<String, Value>> {
-        let mut schema = self.input_schema.clone().unwrap_or_default();
-        if !FIELD_KEYWORDS
-            .into_iter()
-            .any(|keyword| schema.contains_key(keyword))
-        {
-            let keywords = Arc::make_mut(&mut schema);
-            keywords.insert("type".to_owned(), "object".into());
-            keywords.insert("additionalProperties".to_owned(), true.into());
+    fn explicit_input_schema(&self) -> Schema {
+        let Some(schema) = &self.input_schema else {
+            return Schema::any_object();
+        };
+        let document = schema.document();
+        let mut keywords = document.root().children();
+        if keywords.any(|keyword| FIELD_KEYWORDS.contains(&&*keyword.key())) {
+            return schema.clone();
         }
-        schema
+        let mut tree = document.root().approximate();
+        tree["type"] = "object".into();
+        tree["additionalProperties"] = true.into();
+        Schema::of_tree(&tree)
     }
 
     fn validate(&self) -> Result<(), DeclarationError> {
@@ -153,10 +160,10 @@ impl ClientTool {
         {
             return Err(DeclarationError::Reserved(name.to_owned()));
         }
-        let declared_type = self
-            .input_schema
+        let schema = self.input_schema.as_ref().map(Schema::document);
+        let declared_type = schema
             .as_ref()
-            .and_then(|schema| schema.get("type")?.as_str());
+            .and_then(|schema| schema.root().get("type")?.string());
         if declared_type.is_some_and(|declared_type| declared_type != "object") {
             return Err(DeclarationError::Schema(name.to_owned()));
         }
@@ -179,8 +186,8 @@ impl ClientTools {
         if language == Language::Bash {
             return Err(DeclarationError::Bash);
         }
-        let json = serde_json::to_vec(&declared).expect("plain data serializes to JSON");
-        if declared.len() > TOOLS_MAX || json.len() > DECLARATIONS_BYTES_MAX {
+        let json = || serde_json::to_vec(&declared).expect("plain data serializes to JSON");
+        if declared.len() > TOOLS_MAX || json().len() > DECLARATIONS_BYTES_MAX {
             return Err(DeclarationError::TooLarge);
         }
         let mut spellings = HashSet::new();
@@ -207,6 +214,7 @@ impl ClientTools {
             Arc::new(Self {
                 declared,
                 index: OnceLock::new(),
+                self_validating: OnceLock::new(),
             })
         })
     }
@@ -221,6 +229,15 @@ impl ClientTools {
         self.declared
             .iter()
             .find(|tool| names::is_same(&tool.name, name))
+    }
+
+    /// Whether the client has a validator for the tool with exactly this name.
+    pub(crate) fn has_own_validator(&self, name: &str) -> bool {
+        let names = self.self_validating.get_or_init(|| {
+            let tools = self.declared.iter().filter(|tool| tool.has_own_validator());
+            tools.map(|tool| tool.name.clone()).collect()
+        });
+        names.contains(name)
     }
 
     /// Whether a tool's declaration or the operator's rules make its calls wait for approval.

@@ -86,6 +86,10 @@ impl Installs {
         }
     }
 
+    pub fn owner(&self) -> &Owner {
+        &self.owner
+    }
+
     /// Answers an install request. A replayed run gets the journaled answer, without contacting a registry.
     pub async fn answer(
         &self,

@@ -43,6 +43,8 @@ use bytes::Bytes;
 use cluster::node::Cluster;
 use common::caller::Owner;
 use common::config::Config;
+use common::offload;
+use common::util::lenient::Lenient;
 use egress::Egress;
 use futures::future::BoxFuture;
 use serde_json::Value;
@@ -129,8 +131,13 @@ impl RunPackages for PackagesOfRun {
         is_replayed: bool,
     ) -> BoxFuture<'a, Result<Value, Failure>> {
         Box::pin(async move {
-            let request =
-                serde_json::from_str(request).map_err(|error| Failure::new("EINVAL", error))?;
+            let json = request.to_owned();
+            let parsed = offload::run(self.installs.owner(), json.len(), move || {
+                serde_json::from_str(&json).map(|Lenient(request)| request)
+            });
+            let request = parsed
+                .await
+                .map_err(|error| Failure::new("EINVAL", error))?;
             let reply = self
                 .installs
                 .answer(&self.packages, workspace, request, is_replayed);

@@ -7,6 +7,9 @@ use serde_json::{Map, Value};
 
 const DEPTH_MAX: usize = 32;
 const EVENTS_MAX: usize = 2_000_000;
+/// Each event takes about 100 bytes in the tree. A lock file has one for every 20 bytes of its text, or fewer.
+const BYTES_PER_EVENT_MIN: usize = 10;
+const FREE_EVENTS: usize = 100_000;
 /// Maximum size of all the text that aliases repeat.
 const ALIASED_BYTES_MAX: usize = 1 << 20;
 
@@ -28,9 +31,10 @@ pub fn parse(text: &str) -> Result<Value, YamlError> {
     let mut anchors = HashMap::new();
     let mut aliased_bytes = 0;
     let mut document = Value::Null;
+    let events_max = EVENTS_MAX.min(FREE_EVENTS + text.len() / BYTES_PER_EVENT_MIN);
     for (count, event) in Parser::new_from_str(text).enumerate() {
         let (event, span) = event?;
-        if count > EVENTS_MAX || open.len() > DEPTH_MAX || aliased_bytes > ALIASED_BYTES_MAX {
+        if count > events_max || open.len() > DEPTH_MAX || aliased_bytes > ALIASED_BYTES_MAX {
             return Err(YamlError::Large);
         }
         let complex = || YamlError::Complex {

@@ -112,7 +112,7 @@ impl ToolAccess {
         let tool = tools.get(name)?;
         let needs_approval = tools.needs_approval(name, self.config());
         // A person must not be asked about arguments that do not match the tool's signature.
-        let checks = if tool.has_own_validator() && !needs_approval {
+        let checks = if tools.has_own_validator(&tool.name) && !needs_approval {
             Checks::Spelling
         } else {
             Checks::Schema

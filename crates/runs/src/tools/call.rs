@@ -4,9 +4,9 @@ use std::collections::HashSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use base::erased::spawn_blocking;
 use bytes::Bytes;
 use common::config::ToolsConfig;
+use common::offload;
 use common::util::reserved_key;
 use egress::policy::Policy;
 use egress::{ApprovalSubject, CallLogEntry, Effect, Failure, FailureCode, HostCall, StartedCall};
@@ -16,6 +16,7 @@ use mcp_client::index::{Checks, IndexedTool};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
 
 use super::access::{ToolAccess, ToolName};
 use super::{SEARCH_LIMIT_DEFAULT, outcome};
@@ -59,6 +60,12 @@ enum Action {
     /// Validates a call without sending it.
     Check,
     Search,
+}
+
+/// The blocking call that lists the tools of one server, or of all.
+#[derive(Default, Deserialize)]
+struct ListRequest {
+    server: Option<String>,
 }
 
 fn invalid(reason: impl std::fmt::Display) -> Failure {
@@ -142,7 +149,12 @@ impl ToolCalls {
             }
             _ => self.call_server(call, &tool, arguments).await?,
         };
-        if is_error(&result) {
+        let body = result.clone();
+        if offload::run(&self.access.caller.owner, body.len(), move || {
+            is_error(&body)
+        })
+        .await
+        {
             call.entry.failed(FailureCode::ToolError);
         }
         Ok(result)
@@ -152,7 +164,7 @@ impl ToolCalls {
         &self,
         call: &StartedCall<'_>,
         channel: &ClientChannel,
-        tool: &IndexedTool,
+        tool: &Arc<IndexedTool>,
         target: &CallTarget,
         arguments: &str,
     ) -> Result<Bytes, Failure> {
@@ -172,7 +184,10 @@ impl ToolCalls {
         };
         let result = result?;
         match result.rejection(&target.tool) {
-            Some(failure) => Err(invalid_arguments(tool, failure.message)),
+            Some(failure) => {
+                let explain = move |tool: &IndexedTool| invalid_arguments(tool, failure.message);
+                Err(self.with_schema(tool, 0, explain).await)
+            }
             None => Ok(Bytes::from(result.0)),
         }
     }
@@ -227,17 +242,36 @@ impl ToolCalls {
         }
         let declared = self.access.declared(&tool.full_name());
         let checks = declared.map_or(Checks::Schema, |declared| declared.checks);
-        if tool.validates_quickly(json) {
-            return parse_arguments(tool, json, checks);
+        if let Some(arguments) = tool.quick_arguments(json, checks) {
+            return Ok(arguments);
         }
-        let (tool, json) = (Arc::clone(tool), json.to_owned());
-        let parsed = spawn_blocking(move || parse_arguments(&tool, &json, checks));
-        parsed.await.map_err(invalid)?
+        let abandoned = CancellationToken::new();
+        let _abandon = abandoned.clone().drop_guard();
+        let (bytes, json) = (json.len(), json.to_owned());
+        let parse = move |tool: &IndexedTool| parse_arguments(tool, &json, checks, &abandoned);
+        self.with_schema(tool, bytes, parse).await
+    }
+
+    /// Runs work on a tool's schema and on `bytes` of arguments. Even a short schema can be too much for the runtime's
+    /// threads.
+    async fn with_schema<T: Send + 'static>(
+        &self,
+        tool: &Arc<IndexedTool>,
+        bytes: usize,
+        work: impl FnOnce(&IndexedTool) -> T + Send + 'static,
+    ) -> T {
+        let (tool, bytes) = (Arc::clone(tool), bytes.max(offload::INLINE_BYTES_MAX + 1));
+        offload::run(&self.access.caller.owner, bytes, move || work(&tool)).await
     }
 }
 
-fn parse_arguments(tool: &IndexedTool, json: &str, checks: Checks) -> Result<Arguments, Failure> {
-    tool.arguments(json, checks).map_err(|reason| {
+fn parse_arguments(
+    tool: &IndexedTool,
+    json: &str,
+    checks: Checks,
+    abandoned: &CancellationToken,
+) -> Result<Arguments, Failure> {
+    tool.arguments(json, checks, abandoned).map_err(|reason| {
         let message = format!(
             "{}: invalid arguments, so nothing was sent: {reason}",
             tool.full_name()
@@ -358,8 +392,8 @@ impl HostCall for ToolCalls {
 
     fn describe<'a>(&'a self, request: &'a str) -> BoxFuture<'a, Value> {
         Box::pin(async move {
-            let request: Value = serde_json::from_str(request).unwrap_or_default();
-            let listing = self.access.list(request["server"].as_str()).await;
+            let request: ListRequest = serde_json::from_str(request).unwrap_or_default();
+            let listing = self.access.list(request.server.as_deref()).await;
             let names: Vec<_> = listing.tools.iter().map(|it| it.full_name()).collect();
             json!({"names": names, "warnings": listing.warnings})
         })

@@ -4,9 +4,13 @@
 use bytes::Bytes;
 use commands::checkout::{CheckoutError, Replaced, Tree};
 use common::error_code::{CallerError, ErrorCode};
+use common::util::bounded;
 use serde::{Deserialize, Serialize};
 
 use super::kept::KeptProcess;
+
+/// Maximum number of a program's arguments, and of its variables. No more fit in the kernel's usual 2 MiB.
+const WORDS_MAX: usize = 1 << 18;
 
 /// A request about the command `id`, a number that the worker chooses.
 #[derive(Deserialize)]
@@ -79,8 +83,10 @@ pub(super) enum Purpose {
 #[derive(Clone, Deserialize)]
 pub(super) struct CommandLine {
     pub program: String,
+    #[serde(deserialize_with = "bounded::list::<_, _, WORDS_MAX>")]
     pub args: Vec<String>,
     pub cwd: String,
+    #[serde(deserialize_with = "bounded::list::<_, _, WORDS_MAX>")]
     pub env: Vec<(String, String)>,
     /// The path of the project that the workspace is a copy of. Code can change it, so only its last name is used.
     pub project: Option<String>,

@@ -1,6 +1,7 @@
 //! Parses and validates the request of a `signal()` call.
 
 use cluster::proto::TaskAsk;
+use common::util::bounded::Extent;
 use common::util::{json_text, reserved_key};
 use serde::Deserialize;
 use serde_json::Value;
@@ -25,6 +26,15 @@ struct SignalName {
 
 /// Parses the request of a `signal()` call, or returns why it is invalid.
 pub(super) fn read(call: u32, request: &str) -> Result<TaskAsk, String> {
+    let too_large = || {
+        format!(
+            "a question is limited to {QUESTION_BYTES_MAX} bytes, and a schema to {SCHEMA_BYTES_MAX}"
+        )
+    };
+    // Each value takes two bytes or more, so such a schema is refused before it becomes a tree.
+    if Extent::of(request.as_bytes()).values > SCHEMA_BYTES_MAX {
+        return Err(too_large());
+    }
     // A new request with the reserved key is refused before this, but an earlier release may have stored one.
     let parsed: SignalRequest =
         json_text::parse(&reserved_key::replace(request)).map_err(|error| error.to_string())?;
@@ -41,9 +51,7 @@ pub(super) fn read(call: u32, request: &str) -> Result<TaskAsk, String> {
         .unwrap_or_default();
     let question = parsed.question.unwrap_or_default();
     if question.len() > QUESTION_BYTES_MAX || schema.len() > SCHEMA_BYTES_MAX {
-        return Err(format!(
-            "a question is limited to {QUESTION_BYTES_MAX} bytes, and a schema to {SCHEMA_BYTES_MAX}"
-        ));
+        return Err(too_large());
     }
     Ok(TaskAsk {
         call,

@@ -7,6 +7,7 @@
 
 mod decimal;
 mod patterns;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod walk;
@@ -133,10 +134,14 @@ fn compile(schema: Value) -> Result<(Schemas, SchemaIndex), String> {
 
 fn validate(mut schema: Value, value: &Value, matches: &Matches) -> Result<(), String> {
     let originals = specialize(&mut schema, &[Instance::Value(value)], matches)?;
+    let is_summarized = summary::limit_errors(&mut schema, value);
     let (schemas, index) = compile(schema)?;
     schemas.validate(value, index).map_err(|mut error| {
         restore(&mut error, &originals);
-        reasons(&error.to_string())
+        match is_summarized {
+            true => summary::reason(&error),
+            false => reasons(&error.to_string()),
+        }
     })
 }
 

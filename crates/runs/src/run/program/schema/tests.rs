@@ -40,6 +40,35 @@ fn data_that_looks_like_a_keyword_is_not_rewritten() {
 }
 
 #[test]
+fn a_large_value_gets_its_verdict_without_an_error_for_each_item_and_branch() {
+    let branches: Vec<_> = (0..200).map(|number| json!({"const": number})).collect();
+    for draft in [
+        "https://json-schema.org/draft/2020-12/schema",
+        "http://json-schema.org/draft-06/schema#",
+    ] {
+        let schema = json!({"$schema": draft, "required": ["y"], "properties": {"x": {"items": {"anyOf": branches}}}});
+        assert_eq!(
+            verdict(schema.clone(), json!({"x": vec![199; 200], "y": 1})),
+            Ok(())
+        );
+        let reason = verdict(schema.clone(), json!({"x": vec![-1; 200], "y": 1})).unwrap_err();
+        assert!(reason.starts_with("at '/x': it does not match"), "{reason}");
+        assert_eq!(
+            verdict(schema, json!({"x": vec![0; 200]})).unwrap_err(),
+            "missing properties 'y'"
+        );
+    }
+    let closed = json!({"allOf": [{"items": {"anyOf": branches}}], "unevaluatedItems": false});
+    assert_eq!(verdict(closed, json!(vec![0; 200])), Ok(()));
+    let (mut deep_schema, mut deep_value) =
+        (json!({"items": {"anyOf": branches}}), json!(vec![0; 200]));
+    for _ in 0..120 {
+        (deep_schema, deep_value) = (json!({"items": deep_schema}), json!([deep_value]));
+    }
+    assert_eq!(verdict(deep_schema, deep_value), Ok(()));
+}
+
+#[test]
 fn multiples_are_decimal() {
     for (divisor, number, fits) in [
         (0.01, 19.99, true),

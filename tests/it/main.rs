@@ -13,6 +13,7 @@ mod configuration;
 mod deploy;
 mod exec;
 mod fuzz;
+mod host_calls;
 mod hostile;
 mod http;
 mod http_bad_input;

@@ -7,21 +7,35 @@ use supervisor::{CallHandler, CallMessage, ProtocolViolation, WorkerSender};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tracing::Instrument as _;
-use worker_protocol::{BodyChunk, Call, Operation};
+use worker_protocol::{Answer, BodyChunk, Call, Operation, to_worker};
 
 use super::call_guard::CallGuard;
 use super::exchange::{ByteMeter, CallInput, CallOutput, Exchange};
 use super::host_call::StartedCall;
 use super::queue::CallQueue;
 use super::repeats::Clearance;
-use super::{CallContext, CallLog, CallLogEntry, Egress, FailureCode};
+use super::{CallContext, CallLog, CallLogEntry, Egress, Failure, FailureCode};
 
 /// Maximum size of a call's request, excluding the body.
-pub const REQUEST_BYTES_MAX: usize = 4 << 20;
+const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// Maximum size of a body that is sent inline with the call. Larger bodies are streamed in chunks.
 pub(super) const BODY_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of outstanding chunk requests from the script, per call.
 const CHUNK_REQUESTS_MAX: usize = 16;
+
+/// Checks the size of a request, which the code chooses and the worker does not limit.
+///
+/// # Errors
+/// The request is too large.
+pub fn check_request_size(call: &Call) -> Result<(), Failure> {
+    if call.request.len() <= REQUEST_BYTES_MAX {
+        return Ok(());
+    }
+    let message = format!(
+        "nothing was sent: the request's URL, headers and options exceed {REQUEST_BYTES_MAX} bytes; shorten them"
+    );
+    Err(Failure::new(FailureCode::InvalidRequest, message))
+}
 
 /// The host calls of one run. Dropping this aborts the calls that are still open.
 pub struct RunCalls {
@@ -82,8 +96,19 @@ impl RunCalls {
         }
         self.last_id = call.id;
         let body_bytes = call.body.as_ref().map_or(0, Vec::len);
-        if call.request.len() > REQUEST_BYTES_MAX || body_bytes > BODY_BYTES_MAX {
+        if body_bytes > BODY_BYTES_MAX {
             return Err(ProtocolViolation("sends more than it may at once"));
+        }
+        if let Err(error) = check_request_size(&call) {
+            let reply = serde_json::json!({ "error": error }).to_string();
+            let answer = Answer {
+                id: call.id,
+                reply,
+                piece: None,
+            };
+            // The run may have ended.
+            let _ = self.to_code.send(to_worker::Frame::Answer(answer));
+            return Ok(());
         }
         let repeats = &self.call_context.call_log.repeats;
         let clearance = repeats.begin(&call, &self.call_context);
@@ -285,7 +310,7 @@ impl CallHandler for RunCalls {
 mod tests {
     use common::caller::Principal;
     use common::config::NetConfig;
-    use worker_protocol::{ChunkRequest, Close, to_worker};
+    use worker_protocol::{ChunkRequest, Close};
 
     use super::*;
 

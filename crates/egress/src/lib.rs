@@ -37,7 +37,7 @@ mod single;
 use std::sync::Arc;
 
 pub use call_log::{CallLog, CallLogEntry, CallRecord};
-pub use calls::REQUEST_BYTES_MAX;
+pub use calls::check_request_size;
 use common::caller::{Owner, Principal};
 pub use egress::{Egress, EgressError};
 pub use exchange::{BODY_CHUNK_BYTES_MAX, CallEnd, CallInput, CallOutput, Exchange};

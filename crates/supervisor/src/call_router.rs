@@ -9,7 +9,9 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rustix::process::Pid;
 use tokio::sync::mpsc;
-use worker_protocol::{BlockingCall, BlockingReply, Call, ToWorker, from_worker, to_worker};
+use worker_protocol::{
+    BlockingCall, BlockingReply, Call, Operation, ToWorker, from_worker, to_worker,
+};
 
 use super::host::{
     BlockingResult, CallHandler, CallMessage, ProtocolViolation, RunHost, WorkerSender,
@@ -21,9 +23,10 @@ use crate::reply_queue::ReplyQueue;
 /// A handler classifies and hashes a call, which for this many bytes takes about a millisecond.
 const INLINE_CALL_BYTES_MAX: usize = 128 << 10;
 
-/// Whether a call needs [`CallRouter::take_large`].
-pub fn is_large(call: &Call) -> bool {
+/// Whether a call needs [`CallRouter::take_costly`]. The patterns in a signal's schema are short, but must be compiled.
+pub fn is_costly(call: &Call) -> bool {
     call.request.len() + call.body.as_ref().map_or(0, Vec::len) > INLINE_CALL_BYTES_MAX
+        || (call.operation() == Operation::Signal && call.request.contains("\"pattern"))
 }
 
 /// Routes a run's host calls and their replies. It is set up lazily, so it costs nothing if the run makes no calls.
@@ -113,7 +116,7 @@ impl<'a> CallRouter<'a> {
 
     /// Like [`Self::take`], but on another thread. The run's deadline waits meanwhile, so this joins no queue; a run has
     /// one such thread at most.
-    pub fn take_large(&mut self, call: Call) -> BoxFuture<'_, Result<(), ProtocolViolation>> {
+    pub fn take_costly(&mut self, call: Call) -> BoxFuture<'_, Result<(), ProtocolViolation>> {
         let prepared = self.calls().map(drop);
         let calls = &mut self.calls;
         Box::pin(async move {

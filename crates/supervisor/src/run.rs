@@ -162,7 +162,7 @@ pub async fn drive(
                 }
                 Ok(Some(other)) => {
                     let taken = match other {
-                        from_worker::Frame::Call(call) if call_router::is_large(&call) => router.take_large(call).await,
+                        from_worker::Frame::Call(call) if call_router::is_costly(&call) => router.take_costly(call).await,
                         other => router.take(other),
                     };
                     if let Err(violation) = taken {

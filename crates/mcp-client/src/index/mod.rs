@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::arguments::ArgumentValidator;
 use self::effort::{Effort, Interruption};
+pub use self::pattern::Patterns;
 use self::search::Terms;
 pub use self::search::search;
 use crate::{Arguments, Catalog, Tool};

@@ -11,6 +11,7 @@ use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::nfa::thompson::{self, WhichCaptures};
 use regex_automata::util::start;
 use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind, Repetition};
+use tokio_util::sync::CancellationToken;
 
 use super::effort::{Effort, Interruption};
 
@@ -22,6 +23,8 @@ const AUTOMATON_BYTES_MAX: usize = 2 << 20;
 const AUTOMATA_BYTES_MAX: usize = 8 << 20;
 /// Maximum number of classes in a schema's patterns that ignore case. Folding a wide class takes milliseconds.
 const FOLDED_CLASSES_MAX: usize = 64;
+/// Maximum work of [`Patterns::matching`].
+const MATCHING_STEPS_MAX: usize = 1 << 20;
 const CACHE_BYTES: usize = 256 << 10;
 /// The characters of ECMAScript's `\s`.
 const SPACE: &str =
@@ -29,7 +32,7 @@ const SPACE: &str =
 
 /// The patterns of one schema. Each is compiled once.
 #[derive(Default)]
-pub(super) struct Patterns {
+pub struct Patterns {
     by_source: HashMap<String, Option<Arc<Pattern>>>,
     /// Includes the work of failed attempts.
     bytes: usize,
@@ -50,7 +53,7 @@ pub(super) struct Caches(HashMap<usize, Cache>);
 
 impl Patterns {
     /// Returns `None` if the pattern is invalid, needs backtracking or exceeds the budget.
-    pub fn get(&mut self, source: &str) -> Option<Arc<Pattern>> {
+    pub(super) fn get(&mut self, source: &str) -> Option<Arc<Pattern>> {
         if source.len() > PATTERN_BYTES_MAX {
             return None;
         }
@@ -65,8 +68,21 @@ impl Patterns {
         compiled
     }
 
+    /// The texts in which a pattern matches. Returns `None` if the pattern is not usable, or takes too long.
+    pub fn matching<'t>(&mut self, source: &str, texts: &[&'t str]) -> Option<Vec<&'t str>> {
+        let (pattern, never) = (self.get(source)?, CancellationToken::new());
+        let (mut caches, mut effort) = (Caches::default(), Effort::new(MATCHING_STEPS_MAX, &never));
+        let mut matching = Vec::new();
+        for text in texts {
+            if pattern.is_match(text, &mut caches, &mut effort).ok()? {
+                matching.push(*text);
+            }
+        }
+        Some(matching)
+    }
+
     /// An upper bound of the memory that the patterns take.
-    pub fn bytes(&self) -> usize {
+    pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 

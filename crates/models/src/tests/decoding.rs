@@ -52,6 +52,37 @@ fn examples() -> [Vec<Value>; 4] {
 }
 
 #[test]
+fn a_stream_of_many_small_values_is_refused_before_it_fills_the_memory() {
+    use crate::protocol::Size;
+
+    let objects = vec![json!({"a": 0}); 10_000];
+    let arguments = json!(objects).to_string();
+    let events = [
+        json!({"type": "content_block_start", "content_block": {"input": objects}}),
+        json!({"candidates": [{"content": {"parts": objects}}]}),
+        json!({"type": "response.output_item.done", "item": {"arguments": arguments}}),
+        json!({"choices": [{"delta": {"tool_calls": [{"index": 0, "function": {"arguments": arguments}}]}}]}),
+    ];
+    for (name, event) in NAMES.into_iter().zip(events) {
+        let mut decoder = offline()
+            .resolve(Some(name))
+            .unwrap()
+            .provider
+            .protocol
+            .decoder();
+        decoder.event(&event, &mut |_| {}).unwrap();
+        assert!(Size::check_retained(&*decoder).is_ok(), "{name}");
+        for _ in 0..10 {
+            decoder.event(&event, &mut |_| {}).unwrap();
+        }
+        let error = Size::check_retained(&*decoder).unwrap_err();
+        assert!(error.to_string().contains("JSON values"), "{name}: {error}");
+        let one_event = format!("[{}0]", "0,".repeat(300_000));
+        assert!(Size::default().admit(&one_event, &*decoder).is_err());
+    }
+}
+
+#[test]
 fn sends_unknown_fields_back_only_to_their_model() {
     let models = offline();
     for (name, mut events) in NAMES.into_iter().zip(examples()) {

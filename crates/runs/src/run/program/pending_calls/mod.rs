@@ -17,7 +17,7 @@ use cluster::state::CAPABILITIES_MAX;
 use common::config::ProgramsConfig;
 use common::util::reserved_key;
 use egress::{
-    CallFactory, CallLog, CallShape, FailureCode, REQUEST_BYTES_MAX, RepeatTracker, SingleCall,
+    CallFactory, CallLog, CallShape, FailureCode, RepeatTracker, SingleCall, check_request_size,
 };
 use supervisor::{CallHandler, CallMessage, ProtocolViolation, WorkerSender};
 use tcp::ConnectionTable;
@@ -225,10 +225,7 @@ impl PendingCallTable {
         let (id, in_pieces, origin) = (call.id, call.sends_pieces, call.origin());
         let streams_body = in_pieces && CallShape::of(call.operation) == CallShape::Request;
         let body_bytes = call.body.as_ref().map_or(0, Vec::len);
-        if self.open.contains_key(&id)
-            || call.request.len() > REQUEST_BYTES_MAX
-            || body_bytes > self.config.request_bytes_max
-        {
+        if self.open.contains_key(&id) || body_bytes > self.config.request_bytes_max {
             return Err(ProtocolViolation(
                 "sent a duplicate call id or an oversized request",
             ));
@@ -289,6 +286,7 @@ impl PendingCallTable {
         call: &Call,
         body_bytes: usize,
     ) -> Result<(Stage, String), (FailureCode, String)> {
+        check_request_size(call).map_err(|failure| (failure.code, failure.message))?;
         let is_signal = call.operation() == Operation::Signal;
         let alike = || {
             self.calls()

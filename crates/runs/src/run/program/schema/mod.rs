@@ -25,7 +25,7 @@ use common::util::shorten;
 use serde_json::{Map, Value, json};
 
 pub(super) use self::patterns::Matcher;
-use self::patterns::{Matches, Queries};
+use self::patterns::{Matches, Queries, Substitutions};
 use self::walk::{Instance, for_each_subschema};
 use crate::run::error::Error;
 use crate::run::runs::Runs;
@@ -117,14 +117,8 @@ fn compile(schema: Value) -> Result<(Schemas, SchemaIndex), String> {
     let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
     // The loader supports no URL scheme, so `$schema` cannot be used to read a file.
     compiler.use_loader(Box::new(SchemeUrlLoader::new()));
-    let invalid = |error| {
-        let text = match error {
-            // boon reports a pattern that parses but does not compile, such as `\p{Nothing}`, as its own bug.
-            CompileError::Bug(cause) => cause.to_string(),
-            other => format!("{other:#}"),
-        };
-        format!("the schema is invalid: {}", reasons(&text))
-    };
+    let invalid =
+        |error: CompileError| format!("the schema is invalid: {}", reasons(&format!("{error:#}")));
     compiler.add_resource(SCHEMA_URL, schema).map_err(invalid)?;
     let index = compiler
         .compile(SCHEMA_URL, &mut schemas)
@@ -151,13 +145,19 @@ fn specialize(
     value: &[Instance<'_>],
     matches: &Matches,
 ) -> Result<BTreeMap<String, String>, String> {
-    let (mut originals, mut comparisons) = (BTreeMap::new(), 0);
+    let (mut substitutions, mut comparisons) = (Substitutions::default(), 0);
     for_each_subschema(schema, value, &mut |keywords, instances| {
-        matches.substitute(keywords, instances, &mut originals);
+        matches.substitute(keywords, instances, &mut substitutions);
         comparisons += accept_decimal_multiples(keywords, instances) * instances.len();
     });
+    if let Some(pattern) = substitutions.unusable {
+        let pattern = shorten::ellipsize_bytes(&pattern, 200);
+        return Err(format!(
+            "the schema is invalid: the pattern {pattern:?} is not a valid JavaScript regular expression"
+        ));
+    }
     match comparisons <= COMPARISONS_MAX {
-        true => Ok(originals),
+        true => Ok(substitutions.originals),
         false => Err("it has too many numbers to check against `multipleOf`".to_owned()),
     }
 }

@@ -8,6 +8,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use common::caller::Owner;
+use mcp_client::index::Patterns;
 use serde_json::{Map, Value, json};
 use supervisor::{Language, NullHost, OomCause, Outcome, RunAction, RunLimits, RunRequest};
 use tokio_util::sync::CancellationToken;
@@ -29,8 +30,8 @@ const MATCH_CODE: &str = "input.map(({ pattern, flags, texts }) => {
 })";
 
 /// Returns the flags with which a pattern is valid JavaScript: `u`, as JSON Schema recommends, or none if it needs the
-/// legacy syntax, such as `[\w-.]`. Other patterns are left to the validator's linear-time engine, which accepts a few
-/// more, such as `(?i)yes`, and reports the rest as invalid.
+/// legacy syntax, such as `[\w-.]`. Other patterns are left to a linear-time engine in the node, which accepts a few
+/// more, such as `(?i)yes`.
 fn javascript_flags(pattern: &str) -> Option<&'static str> {
     let parses = |unicode| {
         let flags = regress::Flags {
@@ -69,12 +70,12 @@ impl Queries {
     pub fn of(schema: &mut Value, value: &Value) -> Result<Self, String> {
         let (mut queries, mut bytes) = (Self::default(), 0);
         let mut add = |pattern: &str, texts: BTreeSet<&str>| {
-            let Some(flags) = javascript_flags(pattern).filter(|_| !texts.is_empty()) else {
-                return;
-            };
             let sizes = texts.iter().map(|text| text.len() + TEXT_OVERHEAD_BYTES);
             bytes += sizes.sum::<usize>();
-            if bytes <= TEXT_BYTES_MAX {
+            if bytes <= TEXT_BYTES_MAX
+                && !texts.is_empty()
+                && let Some(flags) = javascript_flags(pattern)
+            {
                 let query = queries.0.entry(pattern.to_owned()).or_default();
                 query.0 = flags;
                 query.1.extend(texts.into_iter().map(str::to_owned));
@@ -104,23 +105,38 @@ impl Queries {
 #[derive(Default)]
 pub(super) struct Matches(BTreeMap<String, BTreeSet<String>>);
 
+/// What [`Matches::substitute`] has done to a schema.
+#[derive(Default)]
+pub(super) struct Substitutions {
+    /// The original of each new pattern.
+    pub originals: BTreeMap<String, String>,
+    /// The first pattern that no engine accepts.
+    pub unusable: Option<String>,
+    linear: Patterns,
+}
+
 impl Matches {
-    /// Replaces each JavaScript pattern of one subschema with a plain pattern that matches the same instances, and
-    /// records the original.
-    pub(crate) fn substitute(
+    /// Replaces each pattern of one subschema with a plain pattern that matches the same instances.
+    pub(super) fn substitute(
         &self,
         keywords: &mut Map<String, Value>,
         instances: &[Instance<'_>],
-        originals: &mut BTreeMap<String, String>,
+        done: &mut Substitutions,
     ) {
         let mut replace = |pattern: String, candidates: BTreeSet<&str>| {
-            if javascript_flags(&pattern).is_none() {
+            let candidates = Vec::from_iter(candidates);
+            let matching = match javascript_flags(&pattern) {
+                Some(_) => Some(self.matching(&pattern, &candidates)),
+                None => done.linear.matching(&pattern, &candidates),
+            };
+            let Some(matching) = matching else {
+                done.unusable.get_or_insert_with(|| pattern.clone());
                 return pattern;
-            }
+            };
             // The empty group makes each pattern unique, as the keys of `patternProperties` have to be.
-            let listing = self.listing(&pattern, &candidates);
-            let plain = format!("(?P<p{}>){listing}", originals.len());
-            originals.insert(plain.clone(), pattern);
+            let listing = listing(matching, candidates.len());
+            let plain = format!("(?P<p{}>){listing}", done.originals.len());
+            done.originals.insert(plain.clone(), pattern);
             plain
         };
         if let Some(Value::String(pattern)) = keywords.get_mut("pattern") {
@@ -134,25 +150,25 @@ impl Matches {
         }
     }
 
-    /// A pattern of literals that matches the same candidates as `pattern`.
-    fn listing(&self, pattern: &str, candidates: &BTreeSet<&str>) -> String {
-        const EVERYTHING: &str = "";
-        const NOTHING: &str = "a^";
-        let is_match = |text: &&str| {
-            self.0
-                .get(pattern)
-                .is_some_and(|matches| matches.contains(*text))
-        };
-        let matching: Vec<_> = candidates.iter().copied().filter(is_match).collect();
-        if matching.len() == candidates.len() {
-            return EVERYTHING.to_owned();
-        }
-        if matching.is_empty() {
-            return NOTHING.to_owned();
-        }
-        let literals: Vec<_> = matching.into_iter().map(literal).collect();
-        format!("^(?:{})$", literals.join("|"))
+    fn matching<'t>(&self, pattern: &str, candidates: &[&'t str]) -> Vec<&'t str> {
+        let matches = self.0.get(pattern);
+        let is_match = |text: &&str| matches.is_some_and(|matches| matches.contains(*text));
+        candidates.iter().copied().filter(is_match).collect()
     }
+}
+
+/// A pattern of literals that, among the candidates, matches only `matching`.
+fn listing(matching: Vec<&str>, candidate_count: usize) -> String {
+    const EVERYTHING: &str = "";
+    const NOTHING: &str = "a^";
+    if matching.len() == candidate_count {
+        return EVERYTHING.to_owned();
+    }
+    if matching.is_empty() {
+        return NOTHING.to_owned();
+    }
+    let literals: Vec<_> = matching.into_iter().map(literal).collect();
+    format!("^(?:{})$", literals.join("|"))
 }
 
 fn literal(text: &str) -> String {

@@ -34,6 +34,17 @@ fn javascript_patterns_are_valid_and_malformed_ones_are_not() {
 }
 
 #[test]
+fn patterns_that_javascript_lacks_are_matched_in_the_node() {
+    let schema = json!({"items": {"pattern": r"(?i)^é\p{L}{1,200}$"}});
+    assert_eq!(verdict(schema.clone(), json!(["Été", "éa"])), Ok(()));
+    let reason = verdict(schema, json!(["Été", "é1"])).unwrap_err();
+    assert!(
+        reason.contains("'é1' does not match pattern '(?i)^é"),
+        "{reason}"
+    );
+}
+
+#[test]
 fn data_that_looks_like_a_keyword_is_not_rewritten() {
     let data = json!({"pattern": "(?!x)", "multipleOf": 0.01});
     assert_eq!(verdict(json!({ "const": data }), data), Ok(()));

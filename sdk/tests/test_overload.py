@@ -81,5 +81,5 @@ def test_typescript_waits_as_long_as_it_is_asked(server, typescript):
 
 def test_command_line_waits_as_long_as_it_is_asked(server):
     server.refusals = ["node"]
-    assert output_of(PROGRAM, "exec", "--url", server.url, "-e", "42").strip() == "42"
+    assert output_of(PROGRAM, "exec", "--url", server.url, "42").strip() == "42"
     assert_pauses(server, [1])

@@ -148,6 +148,7 @@ pub fn protect(routes: Router, services: &Services, audit: Option<Audit>) -> Rou
     let meter = in_flight::Meter {
         budget: services.in_flight.clone(),
         body_bytes_max: config.http.body_bytes_max,
+        runs: services.executions.runs().clone(),
     };
     let authenticated = routes
         .fallback(no_route)

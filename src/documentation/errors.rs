@@ -69,7 +69,7 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::MethodNotAllowed => "The `Allow` header lists the supported methods.",
         ErrorCode::NotAcceptable => "Accept `application/json` or `text/event-stream`.",
         ErrorCode::QueueFull => {
-            "Retry after `Retry-After`; if this happens often, see [scaling](operating.md#scaling)."
+            "Retry after `Retry-After`; if this happens often, see [overload](operating.md#overload)."
         }
         ErrorCode::IdempotencyConflict => {
             "Use a new key for a new request, or resend the original request unchanged."
@@ -128,7 +128,7 @@ fn advice(code: ErrorCode) -> &'static str {
             "Retry shortly: either the node recovers, or the execution is reported as lost."
         }
         ErrorCode::Lagging => "Retry shortly, or use another node.",
-        ErrorCode::Overloaded => "Retry shortly.",
+        ErrorCode::Overloaded => "Retry after `Retry-After`.",
         ErrorCode::OutcomeUnknown => {
             "Check the current state, or retry with the same `idempotency_key`. If a lost run may have had side effects, the retry gets `run_interrupted`."
         }

@@ -37,6 +37,7 @@ mod modules;
 mod names;
 mod net;
 mod node_modules;
+mod overload;
 mod packages;
 mod processes;
 mod python;

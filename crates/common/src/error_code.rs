@@ -78,7 +78,7 @@ codes! {
     MethodNotAllowed: "method_not_allowed", 405, -32601, "Method not allowed";
     /// The caller accepts none of the available response formats.
     NotAcceptable: "not_acceptable", 406, -32603, "No acceptable response format";
-    /// All workers are busy and the queue is full; nothing ran.
+    /// A queue is full, or the request would wait too long in it; nothing ran.
     QueueFull: "queue_full", 429, -32603, "The queue is full";
     /// The idempotency key was already used for a different request.
     IdempotencyConflict: "idempotency_conflict", 422, -32602, "The idempotency key belongs to another request";

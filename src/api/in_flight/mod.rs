@@ -2,10 +2,12 @@
 //!
 //! * `request_body`: holds a body's bytes before it is read; `response_body`: until they are written.
 //! * `reader`: tells a connection whose replies it carries, so that it can end a stalled one.
+//! * `shedding`: refuses a large request for a run unread while the node is overloaded.
 
 mod reader;
 mod request_body;
 mod response_body;
+mod shedding;
 
 use axum::body::{Body, HttpBody as _};
 use axum::extract::Request;
@@ -14,6 +16,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use common::byte_budget::{ByteBudget, FREE_BYTES_MAX, Hold};
 use common::caller::Owner;
+use runs::run::Runs;
 
 pub(crate) use self::reader::ReplyReader;
 use super::access::{is_stream, render_problem};
@@ -21,11 +24,12 @@ use super::access::{is_stream, render_problem};
 /// What a file that passes through counts as: one pack.
 const STREAMED_BYTES_MAX: usize = 4 << 20;
 
-/// The budget, and the size limit of a buffered body.
+/// The budget, the size limit of a buffered body, and the runs that large bodies wait for.
 #[derive(Clone)]
 pub(super) struct Meter {
     pub budget: ByteBudget,
     pub body_bytes_max: usize,
+    pub runs: Runs,
 }
 
 /// Whose share of which budget a transfer uses.
@@ -43,14 +47,18 @@ impl Meter {
         let reader = request.extensions_mut().remove::<ReplyReader>();
         let uri = request.uri().clone();
         let reading = request_body::meter(&mut request, &account, self.body_bytes_max);
-        let (response, reserved) = if let Err(over) = account.budget.admit(&account.owner).await {
-            drop(request);
-            (render_problem(&uri, over.into()), Hold::default())
-        } else if reading.is_none() && request.method() == Method::GET {
-            Box::pin(read(&account, &uri, request, next)).await
-        } else {
-            (next.run(request).await, Hold::default())
-        };
+        let (response, reserved) =
+            if let Err(error) = shedding::check(&self.runs, &account.owner, &request) {
+                drop(request);
+                (render_problem(&uri, error.into()), Hold::default())
+            } else if let Err(over) = account.budget.admit(&account.owner).await {
+                drop(request);
+                (render_problem(&uri, over.into()), Hold::default())
+            } else if reading.is_none() && request.method() == Method::GET {
+                Box::pin(read(&account, &uri, request, next)).await
+            } else {
+                (next.run(request).await, Hold::default())
+            };
         let (response, request_bytes) = match reading {
             Some(reading) => reading.finish(&uri, response),
             None => (response, Hold::default()),

@@ -1,10 +1,9 @@
 //! The one budget for requests and replies in flight. `DESIGN.md` explains the rules.
 //!
 //! * `hold`: bytes that have been taken from the budget.
-//! * `backlog`: how long an owner's waiting requests need; `debts`: replies that did not fit.
+//! * `debts`: replies that did not fit.
 //! * `pace`: decides when a client is too slow to keep its bytes.
 
-mod backlog;
 mod debts;
 mod hold;
 mod pace;
@@ -13,9 +12,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use base::overload::{Backlog, Queue, Stage, count_refusal};
+use tokio::time::timeout;
 
-use self::backlog::Backlogs;
 use self::debts::Debts;
 pub use self::hold::{Hold, HoldRef};
 pub use self::pace::{Pace, Stalled};
@@ -53,7 +52,8 @@ struct Shared {
 #[derive(Debug)]
 struct Lane {
     bytes: FairSemaphore,
-    backlogs: Backlogs,
+    /// The requests that wait for room.
+    backlog: Backlog,
 }
 
 /// The state of a budget, for metrics.
@@ -103,7 +103,7 @@ impl Default for ByteBudget {
     fn default() -> Self {
         let lane = |capacity_bytes| Lane {
             bytes: FairSemaphore::new(capacity_bytes),
-            backlogs: Backlogs::default(),
+            backlog: Backlog::new(Queue::Requests, 0, weight_of(capacity_bytes)),
         };
         let budget = Self(Arc::new(Shared {
             small: lane(SMALL_CAPACITY_BYTES),
@@ -236,26 +236,35 @@ impl ByteBudget {
             true => &self.0.small,
             false => &self.0.large,
         };
-        let capacity_bytes = lane.bytes.capacity();
-        let place = lane
-            .backlogs
-            .join(owner.account(), bytes, capacity_bytes, Instant::now())
-            .map_err(|expected| self.refuse(expected))?;
+        let admitted = lane
+            .backlog
+            .admit(owner.account().record(), weight_of(bytes), 0);
+        let mut entry = admitted.map_err(|refusal| self.over_budget(refusal.retry_after_ms()))?;
         let granted = timeout(WAIT_MAX, lane.bytes.acquire_many(owner, bytes)).await;
         let permit = granted.map_err(|_| self.refuse(WAIT_MAX))?;
-        place.served();
+        entry.enter(Stage::Served);
         Ok(Hold::of_permit(permit))
     }
 
     fn refuse(&self, expected_wait: Duration) -> OverBudget {
-        self.0.refusals.fetch_add(1, Ordering::Relaxed);
+        count_refusal(Queue::Requests);
         // By half of the wait, the queue is short enough to be joined.
         let retry_after = (expected_wait / 2).clamp(Duration::from_secs(1), WAIT_MAX / 2);
+        self.over_budget(retry_after.as_millis() as u64)
+    }
+
+    fn over_budget(&self, retry_after_ms: u64) -> OverBudget {
+        self.0.refusals.fetch_add(1, Ordering::Relaxed);
         OverBudget {
             capacity_mb: self.0.large.bytes.capacity() >> 20,
-            retry_after_ms: retry_after.as_millis() as u64,
+            retry_after_ms,
         }
     }
+}
+
+/// A message's weight in a backlog: one for each begun MiB.
+fn weight_of(bytes: usize) -> u64 {
+    bytes.div_ceil(1 << 20) as u64
 }
 
 #[cfg(test)]

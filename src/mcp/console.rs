@@ -21,6 +21,8 @@ use runs::run::{ConsoleLevel, Event, Execution, PythonProgress};
 use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
+use super::departure::Departure;
+
 /// Maximum log messages per call. Later lines are only available in the execution's output.
 const LOG_MESSAGES_MAX: usize = 1000;
 /// Maximum bytes of a console line in a log message.
@@ -47,6 +49,8 @@ pub(super) struct CallNotifier {
     is_latest_open: bool,
     is_latest_sent: bool,
     messages: usize,
+    /// Set if a disconnect leaves the client no way to get the result.
+    pub departure: Option<Departure>,
 }
 
 impl CallNotifier {
@@ -73,6 +77,7 @@ impl CallNotifier {
             is_latest_open: false,
             is_latest_sent: true,
             messages: 0,
+            departure: Departure::of(context),
         }
     }
 

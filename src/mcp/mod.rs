@@ -8,6 +8,7 @@ mod approvals;
 mod audit;
 mod client_view;
 mod console;
+mod departure;
 mod error;
 mod file_links;
 mod guide;

@@ -14,6 +14,7 @@ use wire::{UniqueFiles, ValidationError, target, template};
 use super::arguments::{ArgumentError, Arguments, wrong_type};
 use super::{ToolError, reply, run_options};
 use crate::mcp::console::CallNotifier;
+use crate::mcp::departure::drop_queued_run;
 
 /// Runs a request whose timeout is at most `timeout_ms_max`, and streams its output to a client that wants it.
 pub(in crate::mcp) async fn run_and_follow(
@@ -51,7 +52,15 @@ pub(in crate::mcp) async fn run_and_follow(
     // The run has its own timeout. This limit also bounds the time spent in the queue.
     let longest = timeout_ms_max.saturating_mul(2);
     let at_most = Duration::from_millis(wait_ms.unwrap_or(longest));
-    let followed = follow(executions, caller, id, &mut listener);
+    let departure = listener.departure.take();
+    let departure = departure.filter(|_| routing.is_awaited && !may_come_back);
+    let followed = async {
+        tokio::select! {
+            biased;
+            execution = follow(executions, caller, id, &mut listener) => execution,
+            never = drop_queued_run(departure, executions, caller, id) => match never {},
+        }
+    };
     let execution = match tokio::time::timeout(at_most, followed).await {
         Ok(execution) => execution?,
         Err(_) => executions.get(caller, &id, Duration::ZERO).await?,

@@ -36,6 +36,7 @@ use super::reply_parts::ReplyParts;
 use super::resumption::{self, Opening, Recorder};
 use super::subscription::keep_task_ids;
 use super::{TransportOptions, request_body};
+use crate::mcp::departure::Presence;
 
 /// The last protocol version that allows batches.
 const LAST_WITH_BATCHES: &str = "2025-03-26";
@@ -320,9 +321,10 @@ impl<H: ServerHandler> Endpoint<H> {
                 cancelled,
             }
         });
+        let presence = recorder.is_none().then(|| Presence::announce(&mut parts));
         let reply = self.pass_json(Request::from_parts(parts, Body::from(body)), id.clone());
         let reply = stream_if_slow(reply, id, quiet, every);
-        survive_disconnect(async move {
+        let response = survive_disconnect(async move {
             let response = match call {
                 Some(call) => until_cancelled(reply, call).await,
                 None => reply.await,
@@ -332,7 +334,11 @@ impl<H: ServerHandler> Endpoint<H> {
                 None => response,
             }
         })
-        .await
+        .await;
+        match presence {
+            Some(presence) => presence.tie_to(response),
+            None => response,
+        }
     }
 
     async fn pass(self, request: Request) -> Response {

@@ -121,7 +121,7 @@ impl Runs {
             // Poll inline, so that no other tokio task has to be woken before the reply is sent.
             Some(drive) if wait.is_none() && record.key.is_none() => tokio::select! {
                 biased;
-                () = drive_inline(drive, Arc::clone(&record), routing.outlives_caller) => {}
+                () = drive_inline(drive, record.cancel.clone()) => {}
                 // The record finishes before the future does if the outcome of a commit stays unknown.
                 _ = record.wait_finished(None) => {}
             },

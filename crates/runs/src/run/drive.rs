@@ -9,6 +9,7 @@ use sessions::phases::Phase;
 use stored_data::engines::EngineGate;
 use supervisor::{FinishedRun, RunHost as _, RunRequest};
 use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
 use super::admission::{Admitted, RunSlot};
@@ -19,7 +20,6 @@ use super::record::{ExecutionEnd, ExecutionRecord};
 use super::reply::outcome;
 use super::runs::Inner;
 use super::template::TemplateStart;
-use super::types::Status;
 use crate::workspace::Workspace;
 
 /// The future that runs one execution. It must outlive its caller: if dropped midway, it could leave the record
@@ -27,45 +27,34 @@ use crate::workspace::Workspace;
 pub(super) type ExecutionFuture = BoxFuture<'static, ()>;
 
 /// Polls `drive` in the caller's task. If the caller drops this future, the execution is cancelled and `drive` moves
-/// to a background task until the worker process is gone. With `outlives_caller`, only a queued one is cancelled.
+/// to a background task until the worker process is gone.
 pub(super) fn drive_inline(
     drive: ExecutionFuture,
-    record: Arc<ExecutionRecord>,
-    outlives_caller: bool,
+    cancel: CancellationToken,
 ) -> impl Future<Output = ()> {
-    struct DetachOnDrop {
-        drive: Option<ExecutionFuture>,
-        record: Arc<ExecutionRecord>,
-        outlives_caller: bool,
-    }
+    struct DetachOnDrop(Option<ExecutionFuture>, CancellationToken);
     impl Drop for DetachOnDrop {
         fn drop(&mut self) {
             // Without a runtime the process is shutting down, and `FinishGuard` finishes the record.
             if let Some((drive, runtime)) = self
-                .drive
+                .0
                 .take()
                 .and_then(|drive| Some((drive, Handle::try_current().ok()?)))
             {
-                if !self.outlives_caller || self.record.status() == Status::Queued {
-                    self.record.cancel.cancel();
-                }
+                self.1.cancel();
                 runtime.spawn(drive);
             }
         }
     }
-    let guard = DetachOnDrop {
-        drive: Some(drive),
-        record,
-        outlives_caller,
-    };
+    let guard = DetachOnDrop(Some(drive), cancel);
     async move {
         let mut guard = guard;
         guard
-            .drive
+            .0
             .as_mut()
             .expect("the future is present until it completes")
             .await;
-        guard.drive = None;
+        guard.0 = None;
     }
 }
 

@@ -73,8 +73,6 @@ pub struct RequestWire {
     allows_large_code: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_awaited: bool,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    outlives_caller: bool,
 }
 
 impl RequestWire {
@@ -108,7 +106,6 @@ impl RequestWire {
             requires_marker: routing.requires_marker,
             routing_time: routing.elapsed,
             is_awaited: routing.is_awaited,
-            outlives_caller: routing.outlives_caller,
         }
     }
 
@@ -147,7 +144,6 @@ impl RequestWire {
             replaces_marker: None,
             commits_files_of: None,
             is_awaited: self.is_awaited,
-            outlives_caller: self.outlives_caller,
             elapsed: self.routing_time,
         };
         (request, routing)

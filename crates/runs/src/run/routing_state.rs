@@ -22,8 +22,6 @@ pub struct RoutingState {
     pub commits_files_of: Option<SessionId>,
     /// A caller waits for the reply, so the run is refused if it would wait too long.
     pub is_awaited: bool,
-    /// If the caller leaves, the run is cancelled only while it is queued.
-    pub outlives_caller: bool,
     /// The time that it took to find the run's node.
     pub elapsed: Duration,
 }

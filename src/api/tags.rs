@@ -58,7 +58,7 @@ pub struct ListQuery {
     heap: Option<String>,
     /// The `next_cursor` of the previous page.
     cursor: Option<String>,
-    /// Maximum number of tags to return: 100 by default, at most 1000.
+    /// Maximum number of tags to return: 100 by default, at most 1000. A page of large values ends earlier.
     #[param(minimum = 1, maximum = 1000)]
     limit: Option<usize>,
     /// If `true`, read this node's copy, which may be stale. By default, the read sees every acknowledged write.

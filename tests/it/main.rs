@@ -31,6 +31,7 @@ mod maintenance;
 mod mcp;
 mod mcp_advice;
 mod mcp_js;
+mod mcp_limits;
 mod mcp_servers;
 mod module_files;
 mod modules;

@@ -34,8 +34,7 @@ rare_paths! {
     LeaderKeptWhileAllStarved,
     LeaderMuted = "sends no heartbeats until",
     DrainedLeaderHandedOver = "leadership transferred",
-    NodeIsolated = "this node is isolated",
-    OverloadedNodeIsolated = "too overloaded to stay in contact",
+    NodeIsolated = "releases its sessions",
     NodeMarkedDown = "marking it down",
     // Membership.
     ClusterPlanned = "forming a cluster",

@@ -27,7 +27,6 @@ const BLAME: &[RarePath] = &[
 const GIVING_UP: &[RarePath] = &[
     RarePath::NodeMarkedDown,
     RarePath::NodeIsolated,
-    RarePath::OverloadedNodeIsolated,
     RarePath::LeaderMuted,
 ];
 

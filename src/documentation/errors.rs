@@ -69,7 +69,7 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::MethodNotAllowed => "The `Allow` header lists the supported methods.",
         ErrorCode::NotAcceptable => "Accept `application/json` or `text/event-stream`.",
         ErrorCode::QueueFull => {
-            "Retry after `Retry-After`; if this happens often, see [overload](operating.md#overload)."
+            "Retry after `Retry-After`; if this happens often, see [overload](monitoring.md#overload)."
         }
         ErrorCode::IdempotencyConflict => {
             "Use a new key for a new request, or resend the original request unchanged."

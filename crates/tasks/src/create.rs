@@ -32,6 +32,8 @@ const NAME_BYTES_MAX: usize = 128;
 
 /// A new task is admitted like a write of this size plus its code and input, because it is checked, assigned and run.
 pub(super) const TASK_COST_BYTES: usize = 16 << 10;
+/// The most that code and input count, because long ones are stored as a blob, outside the log.
+const REQUEST_COST_BYTES_MAX: usize = 64 << 10;
 
 /// The result of a request to create a task.
 #[derive(Clone, Debug)]
@@ -106,7 +108,8 @@ impl Tasks {
             .input
             .as_ref()
             .map_or(0, |input| input.get().len());
-        let bytes = TASK_COST_BYTES + new.request.code.len() + input_bytes;
+        let request_bytes = new.request.code.len() + input_bytes;
+        let bytes = TASK_COST_BYTES + request_bytes.min(REQUEST_COST_BYTES_MAX);
         let _permit = admit_write(&inner.cluster, caller, bytes).await?;
         let deadline = caller.deadline();
         let id = TaskId::random();

@@ -63,8 +63,8 @@ impl Executions {
         self.run_with_routing(request, RoutingState::awaited(), None)
     }
 
-    /// Like [`Self::run_with_routing`], but a drained node passes the run to a peer. MCP reports a refusal with status 200, which no load
-    /// balancer retries.
+    /// Like [`Self::run_with_routing`], but a drained node passes the run to a peer. MCP reports a refusal with
+    /// status 200, which no load balancer retries.
     ///
     /// # Errors
     /// As for [`Self::run`].

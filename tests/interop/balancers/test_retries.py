@@ -1,13 +1,15 @@
 """The retry rules, against stubs that pass their health checks. A real node would leave the rotation too soon to test them."""
 
+import contextlib
 import itertools
 import unittest
 import uuid
+from http.client import HTTPConnection
 
-from tests.harness.testbed import reserve_port
+from tests.harness.testbed import reserve_port, wait_until
 
 from .balancers import BALANCER_TYPES, HAProxy, Ports, Traefik
-from .traffic import MIB, Client, Recorder
+from .traffic import MIB, RETRY_AFTER, Client, Recorder
 
 CLIENT = Client("unused")
 # Enough for round robin to start at every node.
@@ -49,6 +51,29 @@ class Retries(unittest.TestCase):
             with self.subTest(balancer.name, status=status):
                 reply = CLIENT.send("POST", f"{balancer.url}/a", b"body")
                 self.assertEqual((reply.status, reply.body), (status, b'{"path": "/a", "size": 4}'))
+
+    def test_429_reaches_the_client_and_its_node_stays_in_the_rotation(self) -> None:
+        self.stubs[0].status = 429
+        for balancer, method in itertools.product(self.balancers, ("GET", "POST", "PUT")):
+            with self.subTest(balancer.name, method=method):
+                refusals = 0
+                for _ in range(ROUNDS * len(self.stubs)):
+                    path = f"/{uuid.uuid4()}"
+                    reply = CLIENT.send(method, balancer.url + path, None if method == "GET" else b"body")
+                    [receiver] = [stub for stub in self.stubs for received in stub.paths if received == path]
+                    self.assertEqual((reply.status, reply.headers["Retry-After"]), (receiver.status, RETRY_AFTER))
+                    refusals += reply.status == 429
+                # Traefik's order varies between rounds.
+                self.assertAlmostEqual(refusals, ROUNDS, delta=1)
+
+    def test_the_node_learns_that_a_client_has_left(self) -> None:
+        for balancer in self.balancers:
+            with self.subTest(balancer.name):
+                path = f"/unanswered/{uuid.uuid4()}"
+                with contextlib.closing(HTTPConnection("127.0.0.1", balancer.ports.http)) as connection:
+                    connection.request("POST", path, b"body")
+                    wait_until("the request", lambda path=path: any(path in stub.paths for stub in self.stubs))
+                wait_until("its end", lambda path=path: any(path in stub.abandoned_paths for stub in self.stubs), timeout_secs=20)
 
     def test_uploads_may_exceed_the_retry_buffer(self) -> None:
         size = 40 * MIB

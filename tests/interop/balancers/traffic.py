@@ -15,6 +15,8 @@ Json = dict[str, Any]
 # A list is sent with chunked encoding.
 Body = Json | bytes | list[bytes] | None
 MIB = 1024 * 1024
+# The header of each of the recorder's responses.
+RETRY_AFTER = "7"
 
 
 class Reply(NamedTuple):
@@ -53,7 +55,10 @@ class Client(NamedTuple):
 
 
 class Recorder(ThreadingHTTPServer):
-    """Always passes the health check. Answers other requests with `status`, or closes the connection if that is None."""
+    """Always passes the health check. Answers other requests with `status`, or closes the connection if that is None.
+
+    A request for a path under /unanswered waits until the load balancer closes its connection.
+    """
 
     request_queue_size = 64
 
@@ -61,6 +66,7 @@ class Recorder(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), RecordingHandler)
         self.status: int | None = 200
         self.paths: list[str] = []
+        self.abandoned_paths: list[str] = []
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
     def server_close(self) -> None:
@@ -90,12 +96,19 @@ class RecordingHandler(BaseHTTPRequestHandler):
     def respond(self) -> None:
         body = json.dumps({"path": self.path, "size": self.body_size()}).encode()
         self.server.paths.append(self.path)
+        if self.path.startswith("/unanswered/"):
+            with contextlib.suppress(ConnectionError):
+                self.rfile.read()
+            self.server.abandoned_paths.append(self.path)
+            self.close_connection = True
+            return
         status = 200 if self.path == "/readyz" else self.server.status
         if status is None:
             self.close_connection = True
             return
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
+        self.send_header("Retry-After", RETRY_AFTER)
         self.end_headers()
         self.wfile.write(body)
 

@@ -54,12 +54,12 @@ groups:
           summary: "The p99 latency of Raft log syncs on {{ $labels.instance }} is above 100 ms"
           description: "Every write waits for a log sync on a majority of the nodes."
       - alert: McpV8Refuses
-        expr: rate(mcp_v8_run_refused_total[5m]) > 1
+        expr: rate(mcp_v8_overload_refusals_total[5m]) > 1
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} rejects {{ $value }} runs per second with 429"
-          description: "Add nodes, or add memory and raise --runs-max."
+          summary: "{{ $labels.instance }} is overloaded, and its queue of {{ $labels.queue }} refuses {{ $value | humanize }} requests per second"
+          description: "Find the owner who sends the load and set a quota, or add capacity."
       - alert: McpV8WorkersDie
         expr: increase(mcp_v8_workers_zygote_starts_total[1h]) > 3
         labels: {severity: ticket}

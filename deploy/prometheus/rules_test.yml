@@ -15,7 +15,7 @@ tests:
       - {series: 'mcp_v8_disk_level{job="mcp-v8", instance="n1"}', values: '0x80'}
       - {series: 'mcp_v8_raft_log_sync_seconds_bucket{job="mcp-v8", instance="n1", le="0.05"}', values: '0+100x80'}
       - {series: 'mcp_v8_raft_log_sync_seconds_bucket{job="mcp-v8", instance="n1", le="+Inf"}', values: '0+100x80'}
-      - {series: 'mcp_v8_run_refused_total{job="mcp-v8", instance="n1"}', values: '0+1x80'}
+      - {series: 'mcp_v8_overload_refusals_total{job="mcp-v8", instance="n1", queue="runs"}', values: '0+1x40 3000x39'}
       - {series: 'mcp_v8_workers_zygote_starts_total{job="mcp-v8", instance="n1"}', values: '1x80'}
       - {series: 'mcp_v8_tasks{job="mcp-v8", instance="n1", state="queued"}', values: '20x80'}
       - {series: 'mcp_v8_task_attempts_total{job="mcp-v8", instance="n1", end="lost"}', values: '3x80'}
@@ -97,14 +97,19 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{alertname="McpV8SlowDisk", instance="n1"}', value: 1}]
 
-  - name: runs are rejected
+  - name: requests are refused
     interval: 15s
     input_series:
-      - {series: 'mcp_v8_run_refused_total{job="mcp-v8", instance="n1"}', values: '0+60x80'}
+      - {series: 'mcp_v8_overload_refusals_total{job="mcp-v8", instance="n1", queue="runs"}', values: '0+60x80'}
+      - {series: 'mcp_v8_overload_refusals_total{job="mcp-v8", instance="n2", queue="runs"}', values: '0x80'}
+      - {series: 'mcp_v8_overload_refusals_total{job="mcp-v8", instance="n2", queue="writes"}', values: '0+60x80'}
+      - {series: 'mcp_v8_overload_refusals_total{job="mcp-v8", instance="n3", queue="runs"}', values: '0+6x80'}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 15m
-        exp_samples: [{labels: '{alertname="McpV8Refuses", instance="n1"}', value: 1}]
+        exp_samples:
+          - {labels: '{alertname="McpV8Refuses", instance="n1"}', value: 1}
+          - {labels: '{alertname="McpV8Refuses", instance="n2"}', value: 1}
 
   - name: the zygote restarts repeatedly
     interval: 1m

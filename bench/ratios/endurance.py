@@ -1,28 +1,44 @@
 #!/usr/bin/env python3
-"""Sends mixed load to a new node at a fixed rate, checks every result, and fails if the node's resources keep growing.
+"""Sends mixed load to a new node at a fixed rate, checks every result, and fails if the node leaks.
 
-The node retains finished work only briefly, so that it reaches a steady state in the first quarter of the test. The verdict
-compares the last quarter with the second. A test of a few minutes may fail because caches are still filling.
+The node retains finished work only briefly, so that it reaches a steady state in the first quarter of the test. Under load,
+the verdict compares the last quarter with the second; a test of a few minutes may fail because caches are still filling.
+At rest, the node may have no more descriptors and processes after the load than before it.
 """
 
 import argparse
 import contextlib
+import itertools
+import math
 import random
+import re
 import statistics
 import sys
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import footprint
-from harness import ERRORS_ONLY, TARGET, Client, Json, Samples
+from endurance_scenarios import (
+    CODE_BYTES_MAX,
+    IDLE_SECS,
+    REQUEST_TIMEOUT_SECS,
+    SESSION_QUEUE_MAX,
+    VARIANT_SIZES,
+    WEIGHTS,
+    Case,
+    LineCounter,
+    Scenario,
+    prepare,
+)
+from harness import ERRORS_ONLY, TARGET, Client, Samples
 from small_runs import store_engine
 
-from tests.harness.testbed import Node
+from tests.harness.testbed import Node, reserve_port
 
 RETENTION_FLAGS = (
     "--heap-ttl-secs=20",
@@ -33,70 +49,9 @@ RETENTION_FLAGS = (
 )
 SAMPLES = 240
 SCENARIOS_AT_ONCE_MAX = 64
-REQUEST_TIMEOUT_SECS = 60
 GROWTH_FRACTION_MAX = 0.1
-ROWS = "var rows = Array.from({ length: input }, (_, id) => ({ id, name: `row ${id}` }));"
-
-
-def expect(actual: Json, expected: Json) -> None:
-    if actual != expected:
-        raise AssertionError(f"expected {expected!r:.200}, got {actual!r:.200}")
-
-
-def send(client: Client, method: str, path: str, body: bytes | None = None) -> bytes:
-    client.request(method, path, body)
-    response = client.getresponse()
-    content = response.read()
-    if response.status >= 300:
-        raise OSError(f"{method} {path} returned {response.status}: {content!r}")
-    return content
-
-
-def task_result(client: Client, task_id: str) -> Json:
-    finished = client.call(f"/api/tasks/{task_id}?wait=50")
-    expect(finished["status"], "succeeded")
-    return finished["report"]["result"]
-
-
-def stateless(client: Client, _name: str, size: int) -> None:
-    expect(client.run(f"{ROWS} console.log(rows[0]); JSON.parse(JSON.stringify(rows)).length", input=size)["result"], size)
-
-
-def session(client: Client, name: str, size: int) -> None:
-    client.run(ROWS, input=size, session=name)
-    for added in range(1, 6):
-        expect(client.run("rows.push({})", session=name)["result"], size + added)
-    send(client, "DELETE", f"/api/sessions/{name}")
-
-
-def branches(client: Client, name: str, size: int) -> None:
-    heap = client.run(ROWS, input=size, session=name)["heap"]
-    for _ in range(5):
-        expect(client.run("rows.push({})", heap=heap)["result"], size + 1)
-    send(client, "DELETE", f"/api/sessions/{name}")
-
-
-def files(client: Client, name: str, size: int) -> None:
-    content = random.Random(name).randbytes(size * 50)
-    client.run("import fs from 'node:fs'", session=name)
-    send(client, "PUT", f"/api/sessions/{name}/files/in.bin", content)
-    client.run("fs.writeFileSync('out.bin', fs.readFileSync('in.bin').reverse())", session=name)
-    expect(send(client, "GET", f"/api/sessions/{name}/files/out.bin"), content[::-1])
-    send(client, "DELETE", f"/api/sessions/{name}")
-
-
-def task(client: Client, _name: str, size: int) -> None:
-    expect(task_result(client, client.call("/api/tasks", {"code": f"{ROWS} rows.length", "input": size})["task_id"]), size)
-
-
-def program(client: Client, _name: str, size: int) -> None:
-    task_id = client.call("/api/tasks", {"code": f"{ROWS} await sleep(1500); rows.length + await signal('add')", "input": size})["task_id"]
-    client.call(f"/api/tasks/{task_id}/signals/add", 7)
-    expect(task_result(client, task_id), size + 7)
-
-
-Scenario = Callable[[Client, str, int], None]
-WEIGHTS: dict[Scenario, int] = {stateless: 10, session: 3, branches: 1, files: 2, task: 3, program: 1}
+# Long enough for an abandoned session to expire, and then its heaps.
+REST_SECS = 4 * IDLE_SECS
 
 
 @dataclass
@@ -133,7 +88,7 @@ def process_trends(node: int) -> list[Trend]:
         Trend("Unreclaimable memory, MiB", lambda: footprint.unreclaimable_mib(node), 8),
         # The number of warm branches varies with the random mix. Each has two processes and 16 descriptors.
         Trend("File descriptors", lambda: len(footprint.descriptors(node)), 96),
-        Trend("Processes", lambda: len(footprint.processes(node)), 12),
+        Trend("Processes", lambda: len(footprint.descendants(node)), 12),
     ]
 
 
@@ -144,62 +99,127 @@ def trends_of(node: int, directory: Path) -> list[Trend]:
 
     return [
         *process_trends(node),
+        Trend("Anonymous memory of the node itself, MiB", lambda: footprint.status(node, "RssAnon") / 1024, 8),
+        Trend("Threads", lambda: footprint.status(node, "Threads"), 8),
         Trend("Raft log, peak MiB", lambda: footprint.disk_mib(directory / "raft"), 65, max),
         Trend("State, peak MiB", lambda: footprint.disk_mib(directory / "state"), 16, max),
         Trend("Blobs and other files, MiB", other_files_mib, 8),
     ]
 
 
-def run_scenario(scenario: Scenario, address: str, number: int, size: int) -> None:
-    with contextlib.closing(Client(address, timeout=REQUEST_TIMEOUT_SECS)) as client:
-        scenario(client, f"s{number}", size)
+@dataclass
+class Bench:
+    node: Node
+    sse_port: int
+    counter: LineCounter
+
+    def run(self, scenario: Scenario, name: str, size: int) -> None:
+        with contextlib.closing(Client(self.node.address, timeout=REQUEST_TIMEOUT_SECS)) as client:
+            try:
+                scenario(Case(client, name, size, self.node, self.sse_port, self.counter.port))
+            except BaseException as error:
+                error.add_note(f"in the scenario {scenario.__name__}, with the size {size}")
+                raise
+
+    def holdings(self) -> Counter[str]:
+        """Counts the node's descriptors and processes by kind."""
+        pid = self.node.process.pid
+        held = Counter({"Connections to the TCP server": len(self.counter.open_connections)})
+        for descriptor in footprint.descriptors(pid):
+            with footprint.IGNORE_VANISHED:
+                target = str(descriptor.readlink()).removeprefix(f"{self.node.directory}/")
+                held[f"Descriptors: {re.sub(r'[0-9a-f]{8,}|(?<![a-z])[0-9]+', 'N', target)}"] += 1
+        for descendant in footprint.descendants(pid):
+            with footprint.IGNORE_VANISHED:
+                program = Path(f"/proc/{descendant}/cmdline").read_text().partition("\0")[0]
+                held[f"Processes: {program or 'zombies'}"] += 1
+        for command_line in Path("/proc").glob("[0-9]*/cmdline"):
+            with footprint.IGNORE_VANISHED:
+                held["Kept processes, including orphans"] += command_line.read_bytes().startswith(f"kept-by-{pid}\0".encode())
+        return held
+
+    def holdings_at_rest(self) -> Counter[str]:
+        """Takes the lowest of several samples, because periodic work opens files too."""
+        time.sleep(REST_SECS)
+        lowest = self.holdings()
+        for _ in range(10):
+            time.sleep(0.5)
+            lowest &= self.holdings()
+        return lowest
 
 
-def send_load(address: str, trends: list[Trend], count: int, rate: float, seed: int) -> Counter[str]:
+def print_holdings(before: Counter[str], after: Counter[str]) -> None:
+    print("| At rest | Before | After | Verdict |\n|---|---:|---:|---|")
+    for name in sorted(before | after):
+        print(f"| {name} | {before[name]} | {after[name]} | {'LEAKED' if after[name] > before[name] else 'released'} |")
+
+
+def send_load(bench: Bench, cases: Sequence[tuple[Scenario, int]], rate: float, trends: list[Trend], prefix: str) -> None:
     """Starts scenarios on schedule and samples the trends. Raises the first error of a scenario."""
-    generator = random.Random(seed)
-    scenarios = generator.choices(list(WEIGHTS), list(WEIGHTS.values()), k=count)
     pending: set[Future[None]] = set()
     started = time.monotonic()
     with ThreadPoolExecutor(SCENARIOS_AT_ONCE_MAX) as pool:
-        for number, scenario in enumerate(scenarios):
+        for number, (scenario, size) in enumerate(cases):
             time.sleep(max(0, started + number / rate - time.monotonic()))
             for finished in [future for future in pending if future.done()]:
                 pending.remove(finished)
                 finished.result()
             if len(pending) >= SCENARIOS_AT_ONCE_MAX:
                 sys.exit(f"the node fell behind after {number / rate:.0f} s; lower --rate if the machine is busy")
-            if number % max(round(rate), count // SAMPLES) == 0:
+            if number % max(math.ceil(rate), len(cases) // SAMPLES) == 0:
                 for trend in trends:
                     trend.samples.append(trend.measure())
-            pending.add(pool.submit(run_scenario, scenario, address, number, generator.randrange(1, 5000)))
+            pending.add(pool.submit(bench.run, scenario, f"{prefix}{number}", size))
     for finished in pending:
         finished.result()
-    return Counter(scenario.__name__ for scenario in scenarios)
+
+
+@contextlib.contextmanager
+def start(program: str, work: Path) -> Iterator[Bench]:
+    work.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=work) as directory, LineCounter() as counter:
+        config = Path(directory, "config.toml")
+        config.write_text(f"[commands]\nbackground-secs = {IDLE_SECS}\nbackground-sessions = {SCENARIOS_AT_ONCE_MAX}\n")
+        sse_port = reserve_port()
+        flags = [f"--config={config.resolve()}", "--allow-commands", f"--allow-net=tcp://127.0.0.1:{counter.port}"]
+        flags += [f"--sse-port={sse_port}", f"--tcp-idle-secs={IDLE_SECS}", f"--session-queue-max={SESSION_QUEUE_MAX}"]
+        flags.append(f"--code-bytes-max={CODE_BYTES_MAX}")
+        with Node(program, *RETENTION_FLAGS, *flags, directory=Path(directory), environment=ERRORS_ONLY) as node:
+            store_engine(node.address)
+            with contextlib.closing(Client(node.address)) as client:
+                prepare(client)
+            yield Bench(node, sse_port, counter)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", help="the mcp-v8 binary")
     parser.add_argument("--seconds", type=int, default=3600, help="the duration of the load")
-    parser.add_argument("--rate", type=int, default=10, help="the scenarios that start each second")
+    parser.add_argument("--rate", type=float, default=10, help="the scenarios that start each second")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
     parser.add_argument("--work", type=Path, default=TARGET, help="where to create the node's directory")
     options = parser.parse_args()
-    if options.seconds < 4 or options.rate < 1:
-        parser.error("--seconds must be at least 4, and --rate at least 1")
-    print(f"Seed {options.seed}, {options.rate} scenarios/s for {options.seconds} s.", flush=True)
-    options.work.mkdir(parents=True, exist_ok=True)
-    with (
-        tempfile.TemporaryDirectory(dir=options.work) as directory,
-        Node(options.program, *RETENTION_FLAGS, directory=Path(directory), environment=ERRORS_ONLY) as node,
-    ):
-        store_engine(node.address)
-        trends = trends_of(node.process.pid, node.data)
-        counts = send_load(node.address, trends, options.seconds * options.rate, options.rate, options.seed)
-    print(f"All results were correct: {', '.join(f'{name} {count:,}' for name, count in counts.most_common())}.\n")
+    if options.seconds * min(options.rate, 1) < 8:
+        parser.error("the test needs at least 8 seconds and 8 scenarios")
+    print(f"Seed {options.seed}, {options.rate:g} scenarios/s for {options.seconds} s.", flush=True)
+    generator = random.Random(options.seed)
+    scenarios = generator.choices(list(WEIGHTS), list(WEIGHTS.values()), k=round(options.seconds * options.rate))
+    with start(options.program, options.work) as bench:
+        # Whatever the node opens on first use and then keeps must be open before the first count.
+        send_load(bench, list(itertools.product(WEIGHTS, VARIANT_SIZES)), options.rate, [], "first")
+        before = bench.holdings_at_rest()
+        trends = trends_of(bench.node.process.pid, bench.node.data)
+        cpu_before = footprint.cpu_time(bench.node.process.pid)
+        send_load(bench, [(scenario, generator.randrange(1, 5000)) for scenario in scenarios], options.rate, trends, "s")
+        cores = (footprint.cpu_time(bench.node.process.pid) - cpu_before).total_ms / 1000 / options.seconds
+        after = bench.holdings_at_rest()
+    counts = Counter(scenario.__name__ for scenario in scenarios)
+    print(f"All results were correct: {', '.join(f'{name} {count:,}' for name, count in counts.most_common())}.")
+    print(f"The node and its workers used {cores:.2f} cores.\n")
     print_trends(trends)
-    sys.exit(0 if all(trend.is_flat() for trend in trends) else 1)
+    print()
+    print_holdings(before, after)
+    sys.exit(0 if all(trend.is_flat() for trend in trends) and after <= before else 1)
 
 
 if __name__ == "__main__":

@@ -39,6 +39,19 @@ def processes(node: int) -> list[int]:
     return pids
 
 
+def descendants(pid: int) -> list[int]:
+    """Also returns the processes in the sandboxes of commands, but not the process itself."""
+    with IGNORE_VANISHED:
+        return [found for child in processes(pid)[1:] for found in (child, *descendants(child))]
+    return []
+
+
+def status(pid: int, field: str) -> int:
+    """Returns a number from /proc/PID/status. Sizes are in KiB."""
+    [value] = re.findall(rf"^{field}:\s+(\d+)", Path(f"/proc/{pid}/status").read_text(), re.MULTILINE)
+    return int(value)
+
+
 def process_cpu_ms(pid: int) -> float:
     clock = ctypes.c_int()
     with contextlib.suppress(OSError):

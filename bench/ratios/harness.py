@@ -8,7 +8,7 @@ import statistics
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -62,11 +62,11 @@ def describe_clients(count: int) -> str:
 class Client(http.client.HTTPConnection):
     """A JSON client with one persistent connection."""
 
-    def call(self, path: str, body: Json = None, method: str = "POST") -> Json:
+    def call(self, path: str, body: Json = None, method: str = "POST", headers: Mapping[str, str] | None = None) -> Json:
         if body is None:
-            self.request("GET", path)
+            self.request("GET", path, headers=headers or {})
         else:
-            self.request(method, path, json.dumps(body).encode(), {"Content-Type": "application/json"})
+            self.request(method, path, json.dumps(body).encode(), {"Content-Type": "application/json", **(headers or {})})
         response = self.getresponse()
         text = response.read()
         if response.status >= 300:

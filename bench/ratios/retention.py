@@ -16,7 +16,7 @@ from pathlib import Path
 
 import footprint
 from ageing_proxy import AgeingProxy
-from endurance import expect
+from endurance_scenarios import expect
 from footprint import MIB
 from harness import TARGET
 from retention_load import EndlessSession, abandon_session, connect, endless_sessions

@@ -4,7 +4,7 @@ import contextlib
 import hashlib
 from dataclasses import dataclass, field
 
-from endurance import expect, task_result
+from endurance_scenarios import expect, task_result
 from harness import Client, Json
 
 REQUEST_TIMEOUT_SECS = 300

@@ -44,7 +44,7 @@ class Balancer(Process):
 
 
 class HAProxy(Balancer):
-    def __init__(self, backends: Mapping[str, Ports]) -> None:
+    def __init__(self, backends: Mapping[str, Ports], *, has_configured_limit: bool = False) -> None:
         super().__init__(shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin") or "haproxy", backends)
         # Replaces Docker's DNS server. It never answers, so there are no compute nodes.
         resolver = self._cleanup.enter_context(socket.socket(type=socket.SOCK_DGRAM))
@@ -55,7 +55,8 @@ class HAProxy(Balancer):
             "127.0.0.11:53": f"127.0.0.1:{resolver.getsockname()[1]}",
         }
         # The configured number of connections may exceed this user's limit on open files.
-        self.flags = ["-db", "-n", "200", "-f", self.install("haproxy.cfg", replacements)]
+        limit = [] if has_configured_limit else ["-n", "200"]
+        self.flags = ["-db", *limit, "-f", self.install("haproxy.cfg", replacements)]
 
 
 class Nginx(Balancer):

@@ -141,17 +141,26 @@ impl ByteBudget {
         }
     }
 
-    /// Like [`Self::hold`], for a request from another node. It has a share of its own, because the owner's requests
-    /// on this node may be waiting for that node in turn.
+    /// Like [`Self::hold`], for a request from another node. It may use the owner's second share.
     ///
     /// # Errors
     /// The wait was too long, or is expected to be.
     pub async fn hold_forwarded(&self, owner: &Owner, bytes: usize) -> Result<Hold, OverBudget> {
-        if bytes <= FREE_BYTES_MAX {
-            return Ok(Hold::default());
+        match self.hold_if_free(owner, bytes) {
+            Some(hold) => Ok(hold),
+            None => self.hold(&second_share(owner), bytes).await,
         }
-        let account = Owner::of_record(&format!("\0{}", owner.account().record()));
-        self.hold(&account, bytes).await
+    }
+
+    /// Like [`Self::try_hold`], for a run that the node starts itself. It may use the owner's second share.
+    ///
+    /// # Errors
+    /// The bytes fit into neither share.
+    pub fn try_hold_for_run(&self, owner: &Owner, bytes: usize) -> Result<Hold, OverBudget> {
+        match self.hold_if_free(owner, bytes) {
+            Some(hold) => Ok(hold),
+            None => self.try_hold(&second_share(owner), bytes),
+        }
     }
 
     /// Like [`Self::hold`], without waiting.
@@ -260,6 +269,12 @@ impl ByteBudget {
             retry_after_ms,
         }
     }
+}
+
+/// The account for work that the owner's requests may be waiting for while they hold the whole share: a task's run, or
+/// a request from a node that is in turn serving theirs. No real owner has such a name.
+fn second_share(owner: &Owner) -> Owner {
+    Owner::of_record(&format!("\0{}", owner.account().record()))
 }
 
 /// A message's weight in a backlog: one for each begun MiB.

@@ -100,11 +100,13 @@ async fn unread_replies_hold_back_only_their_owner() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_forwarded_request_does_not_wait_for_its_owners_share() {
+async fn work_that_requests_wait_for_has_a_second_share() {
     let (budget, owner, _) = setup();
     let _full = budget.try_hold(&owner, CAPACITY_BYTES_MIN).unwrap();
     let forwarded = budget.hold_forwarded(&owner, REQUEST_BYTES_MAX);
     drop(forwarded.now_or_never().unwrap().unwrap());
+    let _task = budget.try_hold_for_run(&owner, REQUEST_BYTES_MAX).unwrap();
+    assert!(budget.try_hold_for_run(&owner, MIB).is_err());
 }
 
 #[test]

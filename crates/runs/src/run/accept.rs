@@ -254,20 +254,17 @@ impl Runs {
 
     /// Reserves memory for a request while it waits or runs: what its front end holds already, and the rest.
     pub(crate) fn hold_request(&self, request: &ExecutionRequest) -> Result<[Hold; 2], Error> {
-        let bytes = request.bytes();
-        let (budget, owner) = (self.inner.memory.in_flight(), &request.owner);
         let shared = request.request_bytes.upgrade();
-        let rest = match shared.bytes() {
-            0 => budget.try_hold(owner, bytes).map_err(|over| {
-                crate::metrics::execution_refused();
-                Error::QueueLarge {
-                    mb_max: over.capacity_mb as u64,
-                    retry_after_ms: over.retry_after_ms,
-                }
-            })?,
-            // The request has had its turn, and must not wait behind later ones because decoding made it larger.
-            shared_bytes => budget.charge(owner, bytes.saturating_sub(shared_bytes)),
-        };
+        let rest_bytes = request.bytes().saturating_sub(shared.bytes());
+        let budget = self.inner.memory.in_flight();
+        let rest = budget.try_hold_for_run(&request.owner, rest_bytes);
+        let rest = rest.map_err(|over| {
+            crate::metrics::execution_refused();
+            Error::QueueLarge {
+                mb_max: over.capacity_mb as u64,
+                retry_after_ms: over.retry_after_ms,
+            }
+        })?;
         Ok([shared, rest])
     }
 

@@ -19,6 +19,7 @@ use runs::metrics;
 use runs::run::CommandSetup;
 use runs::templates::start_preload;
 use service::Services;
+use service::cache_relief::start_cache_relief;
 use service::chats::ChatMover;
 use service::erasure::{start_cleaner, start_coordinator};
 use service::migration::start_engine_sweep;
@@ -206,6 +207,7 @@ fn start_jobs(jobs: &Jobs, services: &Services, archive: Option<&Archive>) -> an
     }
     services.agents.start_project_recovery(jobs);
     start_engine_sweep(jobs, services);
+    start_cache_relief(jobs, services);
     let (templates, ready) = (services.templates.clone(), services.ready.clone());
     start_preload(
         jobs,

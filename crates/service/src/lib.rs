@@ -6,12 +6,13 @@
 //! * `erasure`: erases an owner, a session or a task from all nodes and the bucket; `cache_eraser`: from this node's
 //!   executions, processes and caches.
 //! * `migration`: moves sessions to this node's engine.
-//! * `memory_advice`: says when the node has too little memory.
+//! * `memory_advice`: says when the node has too little memory; `cache_relief`: empties caches then.
 //! * `chats`: the sessions of Open WebUI's chats; `steps`: the code steps of Dify's workflows.
 //! * `id_prefix`: expands abbreviated task and agent ids.
 
 pub mod access;
 pub mod cache_eraser;
+pub mod cache_relief;
 pub mod chats;
 pub mod erasure;
 pub mod id_prefix;

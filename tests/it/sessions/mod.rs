@@ -30,6 +30,7 @@ mod mapped;
 pub mod mcp;
 pub mod mcp_replies;
 mod mcp_reply_forms;
+mod node_memory;
 pub mod pack_access;
 mod packing;
 mod persistence;

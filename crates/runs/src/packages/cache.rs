@@ -27,6 +27,17 @@ struct State<T, E> {
     fetching: HashMap<String, Weak<Fetching<T, E>>>,
 }
 
+impl<T, E> State<T, E> {
+    fn evict_down_to(&mut self, bytes_max: u64) {
+        while self.bytes > bytes_max
+            && let Some((key, (value, bytes))) = self.kept.pop_lru()
+        {
+            self.evicted.insert(key, Arc::downgrade(&value));
+            self.bytes -= bytes;
+        }
+    }
+}
+
 impl<T, E: Clone> Cache<T, E> {
     /// An empty cache of this size.
     pub fn new(bytes_max: u64) -> Self {
@@ -92,15 +103,31 @@ impl<T, E: Clone> Cache<T, E> {
         }
         state.kept.put(key.to_owned(), (Arc::clone(value), bytes));
         state.bytes += bytes;
-        while state.bytes > self.bytes_max
-            && let Some((key, (value, bytes))) = state.kept.pop_lru()
-        {
-            state.evicted.insert(key, Arc::downgrade(&value));
-            state.bytes -= bytes;
-        }
+        state.evict_down_to(self.bytes_max);
+    }
+
+    /// Evicts every value. Those that are in use can still be found.
+    pub fn evict_all(&self) {
+        self.lock().evict_down_to(0);
     }
 
     fn lock(&self) -> MutexGuard<'_, State<T, E>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn evicting_all_frees_only_unused_values() {
+        let cache = Cache::<u8, ()>::new(1 << 20);
+        let used = Arc::new(1);
+        cache.insert("used", &used, 1);
+        cache.insert("unused", &Arc::new(2), 1);
+        assert!(cache.get("unused").is_some());
+        cache.evict_all();
+        assert_eq!((cache.get("used"), cache.get("unused")), (Some(used), None));
     }
 }

@@ -110,6 +110,15 @@ impl PackageSource for Packages {
         self.memory_bytes_max
     }
 
+    fn release_caches(&self) {
+        if let Some(registry) = &self.registry {
+            registry.release_caches();
+        }
+        if let Some(prepared) = &self.prepared {
+            prepared.release_cache();
+        }
+    }
+
     fn for_run(&self, owner: &Owner) -> Box<dyn RunPackages> {
         Box::new(PackagesOfRun {
             packages: self.clone(),

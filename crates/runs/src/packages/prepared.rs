@@ -64,6 +64,11 @@ struct PrepareHost {
 }
 
 impl PreparedImports {
+    /// Drops the bundles. They are prepared again when they are needed.
+    pub fn release_cache(&self) {
+        self.kept.evict_all();
+    }
+
     /// Starts a cache of `bytes_max` whose bundles are built by runs with `limits`.
     pub fn start(node: &Jobs, workers: Workers, limits: RunLimits, bytes_max: u64) -> Self {
         let kept = Arc::new(Cache::new(bytes_max));

@@ -79,6 +79,12 @@ impl Registry {
         }
     }
 
+    /// Drops the catalogs and packages that no run uses.
+    pub fn release_caches(&self) {
+        self.catalogs.evict_all();
+        self.files.evict_all();
+    }
+
     /// Resolves a requirement to a version. Falls back to a stale version list if the registry fails temporarily.
     pub async fn choose(
         &self,

@@ -16,6 +16,9 @@ pub trait PackageSource: Send + Sync {
 
     /// The memory for the files of all packages, in bytes.
     fn memory_bytes_max(&self) -> u64;
+
+    /// Drops the cached packages that no run uses.
+    fn release_caches(&self);
 }
 
 /// Provides the Python interpreter and its wheels.

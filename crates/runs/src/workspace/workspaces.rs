@@ -276,6 +276,12 @@ impl Workspaces {
         }
     }
 
+    /// Frees the memory of cached packs and packages. Reading them again costs only time.
+    pub fn release_caches(&self) {
+        *self.recent() = (LruCache::unbounded(), 0);
+        self.0.packages.release_caches();
+    }
+
     /// Empties the whole cache, because a pack does not identify its owners.
     pub fn clear_pack_cache(&self) {
         *self.recent() = (LruCache::unbounded(), 0);

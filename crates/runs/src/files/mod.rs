@@ -62,8 +62,8 @@ pub type Download = BoxStream<'static, Result<Bytes, Error>>;
 pub struct Files {
     executions: Executions,
     sessions: Option<Sessions>,
-    uploads: FairQueue,
-    diffs: FairQueue,
+    uploads: Arc<FairQueue>,
+    diffs: Arc<FairQueue>,
     views: FairSemaphore,
     /// The template of the sessions that writes create.
     template: Option<String>,
@@ -104,12 +104,12 @@ pub struct FileWriteResult {
 impl Files {
     /// Creates the file service. `sessions` is `None` on a stateless node.
     pub fn new(executions: Executions, sessions: Option<Sessions>) -> Self {
-        let uploads = FairQueue::new(Queue::Files, UPLOADS_MAX);
+        let uploads = Arc::new(FairQueue::new(Queue::Files, UPLOADS_MAX));
         Self {
             executions,
             sessions,
             uploads,
-            diffs: FairQueue::new(Queue::Files, compare::DIFFS_MAX),
+            diffs: Arc::new(FairQueue::new(Queue::Files, compare::DIFFS_MAX)),
             views: FairSemaphore::new(view::VIEWS_MAX),
             template: None,
         }

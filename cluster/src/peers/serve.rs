@@ -95,9 +95,13 @@ pub async fn serve(
         let local = connections(listener).map(wrap).boxed();
         servers.push(spawn(users, local, services.all, gate, &stop));
     }
-    let ended = servers
-        .into_iter()
-        .map(|server| server.map(|ended| ended.expect("a gRPC server does not panic")));
+    let ended = servers.into_iter().map(|server| {
+        server.map(|ended| match ended {
+            // The runtime of users is shutting down, as it does when the process exits after an error.
+            Err(error) if error.is_cancelled() => Ok(()),
+            ended => ended.expect("a gRPC server does not panic"),
+        })
+    });
     let all_ended = futures::future::try_join_all(ended).map(|ended| ended.map(drop));
     let mut all_ended = std::pin::pin!(all_ended);
     tokio::select! {

@@ -38,7 +38,7 @@ fn of_operation(operation: Operation) -> Cases {
             (Run, "await fetch(`${url}?${string()}`)"),
             (Run, "await fetch(url, {method: string()})"),
             (Run, "await fetch(url, {headers: {a: string()}})"),
-            (Run, "await fetch(url, {headers: words().slice(0, 300_000).map((word) => [word, ''])})"),
+            (Run, "await fetch(url, {headers: fields()})"),
             (Run, "await (await fetch(url, {method: 'POST', body: text})).text()"),
             (Session, "await (await fetch(url, {method: 'POST', body: text})).text()"),
             (Task, "await (await fetch(url, {method: 'POST', body: text})).text()"),

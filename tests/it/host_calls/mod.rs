@@ -106,7 +106,7 @@ impl Subject {
             "--allow-commands",
             "--allow-packages=a",
         ]);
-        command.arg(format!("--npm-registry={}", web.url("/status/404?")));
+        command.arg(format!("--npm-registry={}", web.url("/")));
         command.arg(format!(
             "--allow-net={},tcp://127.0.0.1:{tcp_port}",
             web.host()
@@ -142,7 +142,7 @@ impl Subject {
             "{PRELUDE}try {{ {code}; 'served' }} catch (error) {{ `refused: ${{error.message}} ${{error.cause?.message ?? ''}}`.slice(0, 300) }}"
         );
         let mut body =
-            json!({"code": code, "input": self.input, "timeout_secs": 60, "heap_mb": 512});
+            json!({"code": code, "input": self.input, "timeout_ms": 60_000, "heap_mb": 512});
         match mode {
             Mode::Run => self.node.exec(body).await.1,
             Mode::Session => {
@@ -160,9 +160,8 @@ impl Subject {
                 let id = created["task_id"]
                     .as_str()
                     .unwrap_or_else(|| panic!("{created}"));
-                self.node
-                    .get_json(&format!("/api/tasks/{id}?wait=60"))
-                    .await
+                let path = format!("/api/tasks/{id}?wait=60");
+                self.node.get_json(&path).await["report"].take()
             }
             Mode::Client => {
                 body["tools"] = json!([{"name": "mine", "input_schema": {"properties": {"x": {"uniqueItems": true}}}}]);
@@ -329,6 +328,11 @@ async fn small_values_are_not_expanded() {
         (Mode::Run, "await tools.streamed.notify()", "served"),
         (
             Mode::Run,
+            "cp.execFileSync('true', {cwd: 'a/'.repeat(40_000)})",
+            "4,095 bytes",
+        ),
+        (
+            Mode::Run,
             "await fetch(url, {headers: {a: 'a'.repeat(5e6)}})",
             "exceed 4194304 bytes",
         ),
@@ -361,7 +365,7 @@ async fn the_worker_handles_large_batches_of_rejections_and_listeners() {
          }
          controller.abort(); target.dispatchEvent(new Event('a')); n",
     ] {
-        let body = json!({"code": format!("const N = 100_000; {code}"), "timeout_secs": 20});
+        let body = json!({"code": format!("const N = 100_000; {code}"), "timeout_ms": 20_000});
         assert_eq!(node.exec_ok(body).await["result"], 100_000, "{code}");
     }
 }

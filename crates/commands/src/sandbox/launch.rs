@@ -171,6 +171,9 @@ pub(super) fn launch(
     }
 }
 
+/// The kernel's limit. Bubblewrap would quote a longer path in its error, and block on a pipe that nobody reads yet.
+const PATH_BYTES_MAX: usize = 4095;
+
 /// NUL separates bubblewrap's options, so a value that contained one could add options.
 pub(super) fn validate(spec: &CommandSpec) -> Result<(), SpawnError> {
     let guests = spec.extra_mounts.iter().map(|mount| &mount.guest);
@@ -195,6 +198,8 @@ pub(super) fn validate(spec: &CommandSpec) -> Result<(), SpawnError> {
         "the name of an environment variable is empty or contains `=`"
     } else if !spec.cwd.starts_with('/') {
         "its working directory is not an absolute path"
+    } else if spec.cwd.len().max(spec.program.len()) > PATH_BYTES_MAX {
+        "the path of its program or working directory is longer than 4,095 bytes"
     } else if spec.args.len() + 3 * spec.env.len() > ARGUMENTS_MAX
         || spec.env.iter().any(is_too_long)
     {

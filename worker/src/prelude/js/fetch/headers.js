@@ -82,10 +82,8 @@ const fillFromRecord = (headers, init, what) => {
     if (descriptor === undefined || !descriptor.enumerable) continue;
     const name = toByteString(keys[i], what);
     const value = toByteString(init[keys[i]], what);
-    let at = 0;
-    while (at < texts.length && texts[at] !== name) at += 2;
-    texts[at] = name;
-    texts[at + 1] = value;
+    texts[texts.length] = name;
+    texts[texts.length] = value;
   }
   for (let i = 0; i < texts.length; i += 2) append(headers, texts[i], texts[i + 1], what);
 };

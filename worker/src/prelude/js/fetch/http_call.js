@@ -16,22 +16,22 @@ const FETCH = 1;
 const HOST = 5;
 
 /** Adds a header; one with several values is sent once, as servers expect that don't look for a second. */
-const addPair = (pairs, name, value) => {
-  for (let i = 0; i < pairs.length; i++) {
-    if (pairs[i][0] !== name) continue;
-    pairs[i][1] += name === "cookie" ? `; ${value}` : `, ${value}`;
+const addPair = (pairs, byName, name, value) => {
+  if (byName[name] !== undefined) {
+    byName[name][1] += name === "cookie" ? `; ${value}` : `, ${value}`;
     return;
   }
   const pair = list();
   pair[0] = name;
   pair[1] = value;
-  pairs[pairs.length] = pair;
+  pairs[pairs.length] = byName[name] = pair;
 };
 
 /** What the node is asked for. */
 const questionOf = (request, hop, certificateRules) => {
   const { body, method } = request;
   const headers = list();
+  const byName = { __proto__: null };
   const given = request.headerList();
   let length;
   let isReferred = false;
@@ -39,10 +39,10 @@ const questionOf = (request, hop, certificateRules) => {
     isReferred ||= given[i] === "referer";
     // The node frames the body itself. How long a stream will be only code knows.
     if (given[i] === "content-length") length = +given[i + 1];
-    else addPair(headers, given[i], given[i + 1]);
+    else addPair(headers, byName, given[i], given[i + 1]);
   }
   const referer = isReferred ? undefined : refererOf(request);
-  if (referer !== undefined) addPair(headers, "referer", referer);
+  if (referer !== undefined) addPair(headers, byName, "referer", referer);
   if (body === null) length = method === "POST" || method === "PUT" ? 0 : undefined;
   else if (body.bytes !== undefined) length = lengthOf(body.bytes);
   const question = { __proto__: null, method, url: withoutFragment(request.url[HREF]), headers, hop };

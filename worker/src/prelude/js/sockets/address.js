@@ -37,13 +37,13 @@ const partsOf = (address) => {
 
 const toProtocols = (value) => {
   const protocols = list();
+  const isListed = { __proto__: null };
   const add = (protocol) => {
     const text = `${protocol}`;
     if (!isToken(text)) throw invalid(`${quote(text)} is not a valid subprotocol name`);
-    for (let i = 0; i < protocols.length; i++) {
-      const isSame = StringPrototypeToUpperCase(protocols[i]) === StringPrototypeToUpperCase(text);
-      if (isSame) throw invalid(`the subprotocol ${quote(text)} is listed twice`);
-    }
+    const key = StringPrototypeToUpperCase(text);
+    if (isListed[key]) throw invalid(`the subprotocol ${quote(text)} is listed twice`);
+    isListed[key] = true;
     protocols[protocols.length] = text;
   };
   const isObject = value !== null && (typeof value === "object" || typeof value === "function");

@@ -3,7 +3,7 @@
 
 The node retains finished work only briefly, so that it reaches a steady state in the first quarter of the test. Under load,
 the verdict compares the last quarter with the second; a test of a few minutes may fail because caches are still filling.
-At rest, the node may have no more descriptors and processes after the load than before it.
+At rest, the node may have no more descriptors, processes or reservations after the load than before it.
 """
 
 import argparse
@@ -52,6 +52,8 @@ SCENARIOS_AT_ONCE_MAX = 64
 GROWTH_FRACTION_MAX = 0.1
 # Long enough for an abandoned session to expire, and then its heaps.
 REST_SECS = 4 * IDLE_SECS
+# What an abandoned request could fail to give back.
+RESERVATION_GAUGES = ("memory_in_flight_bytes", "run_running_executions", "run_away_executions", "run_queued_executions")
 
 
 @dataclass
@@ -122,7 +124,7 @@ class Bench:
                 raise
 
     def holdings(self) -> Counter[str]:
-        """Counts the node's descriptors and processes by kind."""
+        """Counts the node's descriptors, processes and reservations by kind."""
         pid = self.node.process.pid
         held = Counter({"Connections to the TCP server": len(self.counter.open_connections)})
         for descriptor in footprint.descriptors(pid):
@@ -136,6 +138,8 @@ class Bench:
         for command_line in Path("/proc").glob("[0-9]*/cmdline"):
             with footprint.IGNORE_VANISHED:
                 held["Kept processes, including orphans"] += command_line.read_bytes().startswith(f"kept-by-{pid}\0".encode())
+        with contextlib.closing(Client(self.node.address, timeout=REQUEST_TIMEOUT_SECS)) as client:
+            held.update({f"Metric {gauge}": round(client.metric(gauge)) for gauge in RESERVATION_GAUGES})
         return held
 
     def holdings_at_rest(self) -> Counter[str]:

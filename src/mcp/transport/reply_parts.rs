@@ -36,9 +36,12 @@ pub(in crate::mcp) struct Part {
     pub request_ended: CancellationToken,
 }
 
-/// The parts of the replies that one request or connection has not yet sent, by their placeholders.
+/// A part with its placeholder.
+type NamedPart = (String, Arc<Part>);
+
+/// The parts of the replies that one request or connection has not yet sent.
 #[derive(Clone, Default)]
-pub(in crate::mcp) struct ReplyParts(Arc<Mutex<Vec<(String, Arc<Part>)>>>);
+pub(in crate::mcp) struct ReplyParts(Arc<Mutex<Vec<NamedPart>>>);
 
 impl ReplyParts {
     /// Stores a part, and returns the string that stands for it.
@@ -89,7 +92,7 @@ impl ReplyParts {
             .retain(|(_, part)| !part.request_ended.is_cancelled());
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<(String, Arc<Part>)>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<NamedPart>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -112,7 +115,7 @@ impl From<Bytes> for Chunks {
 
 impl Chunks {
     /// Also returns the positions in `parts` of those that the message has, in ascending order.
-    fn of(message: Bytes, parts: &[(String, Arc<Part>)]) -> (Self, Vec<usize>) {
+    fn of(message: Bytes, parts: &[NamedPart]) -> (Self, Vec<usize>) {
         if parts.is_empty() {
             return (message.into(), Vec::new());
         }

@@ -6,7 +6,7 @@ use std::pin::pin;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::join_all;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::*;
 

@@ -72,7 +72,8 @@ async fn lasting_overload_is_refused_at_once() {
         (hold.is_ok(), waited)
     };
     let outcomes = join_all((0..80 * 30).map(request)).await;
-    let (mut served, refused): (Vec<_>, Vec<_>) = outcomes.iter().partition(|(is_ok, _)| *is_ok);
+    let (mut served, refused): (Vec<(bool, Duration)>, Vec<_>) =
+        outcomes.into_iter().partition(|(is_ok, _)| *is_ok);
     served.sort();
     assert!(served.len() >= 8 * 30, "{}", served.len());
     assert!(served[served.len() / 2].1 <= Duration::from_secs(5));

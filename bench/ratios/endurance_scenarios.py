@@ -219,7 +219,7 @@ def large_mcp_call(case: Case) -> None:
     call = tool_call("run_js", code="console.log(JSON.stringify(input)); input.length", input=rows)
     if case.size % 3 == 0:
         with case.other_client(case.sse_port) as listener, case.other_client(case.sse_port) as sender:
-            listener.request("GET", "/sse")
+            listener.request("GET", "/sse?replies=structured")
             stream = listener.getresponse()
             endpoint = next_event(stream, b"/message").decode()
             hello = {"protocolVersion": "2025-06-18", "capabilities": {}, "clientInfo": {"name": "endurance", "version": "1"}}
@@ -230,7 +230,7 @@ def large_mcp_call(case: Case) -> None:
             reply = next_event(stream, b'"structuredContent"')
             stream.close()
     else:
-        post(case.client, "/mcp", call, JSON_HEADERS if case.size % 3 == 1 else EVENTS_HEADERS)
+        post(case.client, "/mcp?replies=structured", call, JSON_HEADERS if case.size % 3 == 1 else EVENTS_HEADERS)
         reply = case.client.getresponse().read().strip().rpartition(b"\ndata:")[2].removeprefix(b"data:")
     expect(json.loads(reply)["result"]["structuredContent"]["result"], len(rows))
 

@@ -9,6 +9,7 @@ Unless --ignore-timings is given, it also fails if a figure misses its goal.
 import argparse
 import json
 import resource
+import shutil
 import statistics
 import sys
 import time
@@ -29,7 +30,7 @@ REFUSAL_MEDIAN_SECS_MAX = 0.1
 HEADER = (
     "| Load | Capacity, a second | Sent | Served, of capacity | Median served | Refused | Median refusal | Unanswered | Other errors "
     "| New terms | Another owner: served, median | Status during the load | After 10 s | Peak RSS (anonymous), MiB "
-    "| CPU of generator and HAProxy |\n|---|" + "---:|" * 10 + "---|---|---:|---:|"
+    "| Cores: node processes, generator and HAProxy |\n|---|" + "---:|" * 10 + "---|---|---:|---:|"
 )
 
 Judged = dict[Verdict, list[Outcome]]
@@ -73,6 +74,7 @@ class Trial:
     mismatches: list[str]
     peak_rss_mib: float
     peak_anonymous_mib: float
+    nodes_cores: float
     senders_cores: float
 
     def row(self) -> str:
@@ -94,7 +96,7 @@ class Trial:
             ", ".join(self.problems_during) or "healthy",
             ", ".join((self.abnormal_after_settling or ["normal"]) + backlog),
             f"{self.peak_rss_mib:.0f} ({self.peak_anonymous_mib:.0f})",
-            f"{self.senders_cores:.2f} cores",
+            f"{self.nodes_cores:.2f}, {self.senders_cores:.2f}",
         ]
         return f"| {' | '.join(cells)} |"
 
@@ -104,7 +106,7 @@ class Trial:
         conditions = [
             (self.new_terms, f"{self.new_terms} new terms"),
             (self.failed_health_checks, f"HAProxy took a node out of the rotation {self.failed_health_checks} times"),
-            (not self.served_share, "nothing was served"),
+            (not self.greedy[Verdict.SERVED], "nothing was served"),
             (self.greedy[Verdict.UNANSWERED], f"unanswered requests: {describe(self.greedy[Verdict.UNANSWERED])}"),
             (self.greedy[Verdict.WRONG], f"neither served nor refused: {describe(self.greedy[Verdict.WRONG])}"),
             (modest_failures, f"another owner's runs failed: {describe(modest_failures)}"),
@@ -155,7 +157,7 @@ def run_trial(cluster: BalancedCluster, kind: Kind, options: argparse.Namespace)
 
     cluster.reset_peak_memory()
     balancer_pid = cluster.balancer.process.pid
-    balancer_ms = footprint.process_cpu_ms(balancer_pid)
+    balancer_ms, nodes_ms = footprint.process_cpu_ms(balancer_pid), cluster.own_cpu_ms()
     small_kinds = [small(cluster.modest, "") for small in (Stateless, SmallSession)]
     small_floods = [cluster.modest.flood(small.request, options.seconds, rate=MODEST_RUNS_PER_SEC) for small in small_kinds]
     flood = cluster.greedy.flood(kind.request, options.seconds, rate=capacity * options.factor)
@@ -165,11 +167,14 @@ def run_trial(cluster: BalancedCluster, kind: Kind, options: argparse.Namespace)
     problems_during = cluster.problems()
     anonymous_mib = max(anonymous_mib, peak_anonymous_mib(cluster, ends_secs))
     senders_ms = footprint.process_cpu_ms(flood.process.pid) + footprint.process_cpu_ms(balancer_pid) - balancer_ms
+    nodes_ms = cluster.own_cpu_ms() - nodes_ms
 
     anonymous_mib = max(anonymous_mib, peak_anonymous_mib(cluster, ends_secs + SETTLING_SECS))
     abnormal_after_settling = abnormal = abnormalities(cluster, small_task)
     queued_tasks = cluster.queued_tasks()
     overload = flood.outcomes()
+    if options.logs:
+        shutil.copy(flood.output, options.logs / f"{type(kind).__name__.lower()}.jsonl")
     small_outcomes = [outcome for small_flood in small_floods for outcome in small_flood.outcomes()]
     while abnormal and time.monotonic() < ends_secs + SETTLING_SECS_MAX:
         time.sleep(1)
@@ -197,6 +202,7 @@ def run_trial(cluster: BalancedCluster, kind: Kind, options: argparse.Namespace)
         abnormal_at_last=abnormal,
         peak_rss_mib=peak_rss_mib,
         peak_anonymous_mib=anonymous_mib,
+        nodes_cores=nodes_ms / 1000 / options.seconds,
         senders_cores=senders_ms / 1000 / options.seconds,
     )
 
@@ -210,7 +216,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--capacity-seconds", type=float, default=6, help="the duration of each measurement of capacity")
     parser.add_argument("--factor", type=float, default=10, help="the load, as a multiple of the capacity")
     parser.add_argument("--ignore-timings", action="store_true", help="pass even if a figure misses its goal")
-    parser.add_argument("--logs", type=Path, help="a directory for the logs of the nodes and of HAProxy")
+    parser.add_argument("--logs", type=Path, help="a directory for the logs, and for the outcome of each request")
     options = parser.parse_intermixed_args()
     if unknown := set(options.kinds) - KINDS.keys():
         parser.error(f"no kind is named {unknown.pop()}; the kinds are {', '.join(KINDS)}")

@@ -50,7 +50,7 @@ class Flood:
     """A running load generator."""
 
     def __init__(self, command: list[str], key: str, output: Path) -> None:
-        self._output = output
+        self.output = output
         with output.open("wb") as file:
             self.process = subprocess.Popen(command, env={**os.environ, "MCP_V8_TOKEN": key}, stdout=file)
 
@@ -58,7 +58,7 @@ class Flood:
         """Waits until every request has ended."""
         if self.process.wait():
             raise subprocess.CalledProcessError(self.process.returncode, self.process.args)
-        with self._output.open() as lines:
+        with self.output.open() as lines:
             return [Outcome(**json.loads(line)) for line in lines]
 
 
@@ -89,13 +89,6 @@ class Owner:
         return flood
 
 
-def metrics(node: Node) -> dict[str, float]:
-    with contextlib.closing(Client(node.address, timeout=REQUEST_TIMEOUT_SECS)) as client:
-        client.request("GET", "/metrics")
-        text = client.getresponse().read().decode()
-    return {name: float(value) for name, value in re.findall(r"^mcp_v8_(\S+) (\S+)$", text, re.MULTILINE)}
-
-
 @dataclass
 class BalancedCluster:
     nodes: list[Node]
@@ -105,8 +98,14 @@ class BalancedCluster:
     greedy: Owner
     modest: Owner
 
+    def metrics(self, node: Node) -> dict[str, float]:
+        with contextlib.closing(Client(node.address, timeout=REQUEST_TIMEOUT_SECS)) as client:
+            client.request("GET", "/metrics", headers={"Authorization": f"Bearer {self.operator.key}"})
+            text = client.getresponse().read().decode()
+        return {name: float(value) for name, value in re.findall(r"^mcp_v8_(\S+) (\S+)$", text, re.MULTILINE)}
+
     def term(self) -> int:
-        return max(int(metrics(node)["cluster_term"]) for node in self.nodes)
+        return max(int(self.metrics(node)["cluster_term"]) for node in self.nodes)
 
     def failed_health_checks(self) -> int:
         """How often HAProxy has taken a node out of the rotation."""
@@ -120,14 +119,18 @@ class BalancedCluster:
             return [f"no status ({error})"]
 
     def queued_tasks(self) -> int:
-        return int(metrics(self.nodes[0])['tasks{state="queued"}'])
+        return int(self.metrics(self.nodes[0])['tasks{state="queued"}'])
 
     def abnormalities(self) -> list[str]:
         """Queued tasks are normal, because a task waits for as long as necessary."""
         found = [f"{node.name} is not ready" for node in self.nodes if not responds(node.port, "/readyz")]
         if not self.queued_tasks():
-            found += [f"{node.name} has queued runs" for node in self.nodes if metrics(node)["run_queued_executions"]]
+            found += [f"{node.name} has queued runs" for node in self.nodes if self.metrics(node)["run_queued_executions"]]
         return found + self.problems()
+
+    def own_cpu_ms(self) -> float:
+        """The CPU time of the nodes without their workers."""
+        return sum(footprint.process_cpu_ms(node.process.pid) for node in self.nodes)
 
     def reset_peak_memory(self) -> None:
         for node in self.nodes:

@@ -166,7 +166,7 @@ class McpCalls(Kind):
         return json.loads(messages[-1]).get("result", {}) if messages else {}
 
     def is_right(self, outcome: Outcome) -> bool:
-        return bool(self.result(outcome).get("structuredContent", {}).get("result") == MCP_ROWS)
+        return bool(self.result(outcome).get("content") == [{"type": "text", "text": f"Result:\n{MCP_ROWS}"}])
 
     def is_refusal(self, outcome: Outcome) -> bool:
         """Once a call has been read, MCP reports its refusal to the model as a tool error, with the time to wait."""

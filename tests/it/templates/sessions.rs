@@ -107,6 +107,27 @@ async fn template_raises_the_memory_limit_of_sessions_and_tasks_up_to_the_maximu
 }
 
 #[tokio::test]
+async fn a_warm_session_notices_that_its_heap_has_become_a_template() {
+    let node = Node::start(&[UNVERIFIED]).await;
+    let client = client_of(&node).await;
+    let setup = json!({"code": "const table = new Uint8Array(8 << 20); 0", "session": "s"});
+    result(&client, setup).await;
+    let code = "new Uint8Array(1 << 20).length";
+    let request = json!({"code": code, "session": "s", "array_buffer_mb": 4});
+    let (_, refused) = node.exec(request.clone()).await;
+    let code = &refused["error"]["code"];
+    assert_eq!(code, "array_buffer_limit", "{refused}");
+
+    let heap = client.get("/api/sessions/s").await["heap"].take();
+    client
+        .succeeds("PUT /api/templates/data", json!({ "heap": heap }))
+        .await;
+    for _ in 0..3 {
+        assert_eq!(result(&client, request.clone()).await, 1 << 20);
+    }
+}
+
+#[tokio::test]
 async fn tasks_use_a_template_and_it_survives_a_backup_and_an_upgrade() {
     let directory = tempfile::tempdir().unwrap();
     let [old, backup, new] = ["old", "backup", "new"].map(|it| directory.path().join(it));

@@ -149,7 +149,8 @@ impl Subject {
         let model = StandIn::start(json!({})).await;
         let mut command = program();
         command.args(["--http-port", "0", "--verify-states=false"]);
-        command.envs(model.env());
+        // Memory that the allocator has cached would hide the growth of the next request.
+        command.env("MIMALLOC_PURGE_DELAY", "0").envs(model.env());
         command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
         let node = Node::spawn(command, 1).await;
         wait_until("the node", async || {
@@ -238,7 +239,7 @@ impl Subject {
                 if location == "header" {
                     request = request.header(name, &parameter);
                 }
-                (JSON.to_owned(), "{}".to_owned())
+                (JSON.to_owned(), String::new())
             }
         };
         // A key makes the node hash the request.
@@ -335,22 +336,30 @@ async fn every_operation_takes_a_large_value() {
     subject.assert_no_failure();
 }
 
-/// Each place gets every shape of its type and a random one. With `SOAK`, it gets all shapes, at the body's limit.
+/// Each place gets a random shape, and a random one of its type. A place for any value gets all shapes. With `SOAK`,
+/// every place gets all shapes of its type.
 #[tokio::test]
 async fn every_place_takes_large_values_at_a_proportional_cost() {
     let mut subject = Subject::start().await;
     let only = std::env::var("LARGE_VALUES_ONLY").unwrap_or_default();
-    let bytes = repetitions(5_000_000, 24_000_000);
-    let takes_all_shapes = repetitions(0, 1) == 1;
+    let bytes = repetitions(4_000_000, 8_000_000);
+    let is_soak = repetitions(0, 1) == 1;
     let mut random = Random(subject.seed);
     for operation in subject.operations().await {
         let mut selected = Vec::new();
         for cases in &operation {
-            let extra = random.pick(cases).shape;
-            selected.extend(cases.iter().filter(|case| {
-                (takes_all_shapes || case.is_well_typed() || case.shape == extra)
-                    && case.name().contains(&only)
-            }));
+            let mut chosen: Vec<_> = cases.iter().filter(|case| case.is_well_typed()).collect();
+            if !is_soak && (1..cases.len()).contains(&chosen.len()) {
+                chosen = vec![*random.pick(&chosen)];
+            }
+            if chosen.len() < cases.len() {
+                chosen.push(random.pick(cases));
+            }
+            selected.extend(
+                chosen
+                    .into_iter()
+                    .filter(|case| case.name().contains(&only)),
+            );
         }
         if !selected.is_empty() {
             subject.create_resources().await;

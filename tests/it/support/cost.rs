@@ -6,7 +6,7 @@ use super::process;
 
 /// The memory that a request may take for each of its bytes.
 const MEMORY_PER_REQUEST_BYTE: usize = 8;
-/// The memory that any request may take. A request can have 100,000 files, and the allocator works in large blocks.
+/// The memory that any request may take. Lists have up to 100,000 entries, and the allocator works in large blocks.
 const MEMORY_CONSTANT_BYTES: usize = 48 << 20;
 /// Ten times the size may cost this many times the CPU time.
 const CPU_GROWTH_MAX: u32 = 15;

@@ -48,7 +48,8 @@ impl<'a> Commit<'a> {
         program: Option<&TaskFence>,
     ) -> Result<AttemptOutcome, Error> {
         let FinishGuard { inner, record, .. } = self.guard;
-        let reply = reply.to_commit(std::mem::take(&mut self.packs));
+        let packs = std::mem::take(&mut self.packs);
+        let reply = reply.to_commit(&record.owner, packs).await;
         let mut on_unknown = || {
             let error = Error::Propose(ProposeError::Unknown);
             inner.finish(

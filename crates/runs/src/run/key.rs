@@ -112,9 +112,11 @@ pub(crate) fn request_digest(request: &ExecutionRequest) -> Digest {
     }
     if let Some(files) = &request.files {
         // This is a property of the front end, and stored digests lack it.
-        let mut files = files.as_ref().clone();
-        files.accepts_links = false;
-        hash.update(serde_json::to_vec(&files).expect("plain data serializes to JSON"));
+        let mut files = Arc::clone(files);
+        if files.accepts_links {
+            Arc::make_mut(&mut files).accepts_links = false;
+        }
+        serde_json::to_writer(&mut hash, &files).expect("plain data serializes to JSON");
     }
     if let Some(tools) = &request.client_tools {
         hash.update(b"client_tools");

@@ -44,6 +44,7 @@ pub use packer::Packer;
 pub(crate) use path::DATA_DIRECTORY;
 pub use path::{FilePath, MalformedPath};
 pub use refusal::Refusal;
+pub(crate) use run_files::CHANGE_JSON_BYTES;
 pub use run_files::Workspace;
 pub use spool::{PackSpool, SpooledPack};
 pub use workspaces::Workspaces;

@@ -106,6 +106,8 @@ impl<F: FnMut(Pack) -> io::Result<()>> Packer<F> {
         {
             let length = pending_bytes.min(end - offset);
             if let ChangeKind::File { parts, .. } = &mut self.inputs.changes[change].kind {
+                // Most files have one part, and a first push would make room for four.
+                parts.reserve_exact(usize::from(parts.is_empty()));
                 parts.push((pack.id(), offset, length));
             }
             if length < pending_bytes {

@@ -150,7 +150,7 @@ impl Runs {
             }
         }
         reply.inputs.files = workspace.file_inputs();
-        let reply = reply.to_commit(Vec::new()).bytes.into();
+        let reply = reply.encode().into();
         let engine = workers.engine().id();
         let parent = parent.map(|parent| parent.heap);
         Ok(TemplateLayer::new(engine, parent, code.to_owned(), reply, delta, packs).await)

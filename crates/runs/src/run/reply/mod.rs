@@ -14,7 +14,9 @@ mod svg;
 use std::sync::Arc;
 
 use cluster::proto::FinishTask;
+use common::caller::Owner;
 use common::error_code::ErrorCode;
+use common::offload;
 use common::util::{raw_json, reserved_key};
 use egress::CallRecord;
 use serde::{Deserialize, Serialize};
@@ -28,7 +30,7 @@ use self::outcome::is_permanent_error;
 use super::commands::ScriptOptions;
 use super::types::{ExecutionRequest, LimitOverrides, Status};
 use crate::client_tools::ClientTools;
-use crate::workspace::{FileInputs, RunAttachments};
+use crate::workspace::{CHANGE_JSON_BYTES, FileInputs, RunAttachments};
 
 /// The reply of a run, without the ids and timestamps that are specific to one request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -273,9 +275,27 @@ impl StoredReply {
     }
 
     /// Encodes the reply for the commit that ends its run. `packs` hold the files that the run added.
-    pub(super) fn to_commit(&self, packs: Vec<BlobId>) -> Reply {
+    pub(super) async fn to_commit(&self, owner: &Owner, packs: Vec<BlobId>) -> Reply {
+        let changes = self
+            .inputs
+            .files
+            .as_ref()
+            .map_or(0, |files| files.changes.len());
+        let attached_bytes = self
+            .delivered
+            .as_ref()
+            .map_or(0, |attached| attached.bytes());
+        let text_bytes = self.output.len() + self.result_text.as_ref().map_or(0, |text| text.len());
+        // Raw JSON is only copied, so it does not count.
+        let work_bytes = changes * CHANGE_JSON_BYTES + attached_bytes + text_bytes;
+        let bytes = if work_bytes <= offload::INLINE_BYTES_MAX {
+            self.encode()
+        } else {
+            let copy = Box::new(self.clone());
+            offload::run(owner, work_bytes, move || copy.encode()).await
+        };
         Reply {
-            bytes: self.encode(),
+            bytes,
             end_of_task: self.to_finish_task(),
             packs,
             step: None,

@@ -23,6 +23,9 @@ use super::{
     RunPackages, SpooledPack, Workspaces, mounts,
 };
 
+/// About the size of a change as JSON. A buffer that grows to the size of many changes leaves as much garbage.
+pub(crate) const CHANGE_JSON_BYTES: usize = 256;
+
 /// The part of one run's files that lives in the node rather than in the worker.
 pub struct Workspace {
     all: Workspaces,
@@ -157,13 +160,18 @@ impl Workspace {
         }
         let inline = packer.finish().expect("the callback cannot fail");
         let changes = &mut locked(&self.inputs).0.changes;
-        changes.extend(inline.changes);
+        let uploaded = std::mem::replace(changes, inline.changes);
+        changes.splice(..0, uploaded);
+        let json_bytes = changes.len() * CHANGE_JSON_BYTES;
         let request = ChangeRequest {
             changes,
             conditions: &file_request.conditions,
         };
-        let encode = || serde_json::to_string(&request).expect("plain data serializes to JSON");
-        file_request.has_changes().then(encode)
+        file_request.has_changes().then(|| {
+            let mut json = Vec::with_capacity(json_bytes);
+            serde_json::to_writer(&mut json, &request).expect("plain data serializes to JSON");
+            String::from_utf8(json).expect("JSON is UTF-8")
+        })
     }
 
     /// Makes a pack readable by the run. If the run is committed, the pack is stored with it.

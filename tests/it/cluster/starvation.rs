@@ -20,20 +20,12 @@ async fn fleet() -> Fleet {
     fleet
 }
 
-/// The lines of all logs that report a leader, or the lack of one.
-fn leader_changes(fleet: &Fleet) -> Vec<String> {
-    let logs: String = fleet.members.iter().map(|member| member.log()).collect();
-    let is_change = |line: &&str| line.contains(" leads") || line.contains("leadership");
-    logs.lines().filter(is_change).map(str::to_owned).collect()
-}
-
-async fn settled_leader_changes(fleet: &Fleet) -> Vec<String> {
-    let leads = format!("{} leads", fleet.members[fleet.leader().await].name);
-    wait_until("every node to log its leader", async || {
-        (fleet.members.iter()).all(|member| member.log().contains(&leads))
-    })
-    .await;
-    leader_changes(fleet)
+/// The highest term of any node, which every election raises.
+async fn term(fleet: &Fleet) -> u64 {
+    let status = fleet.status().await;
+    let nodes = status["nodes"].as_array().expect("a list of nodes");
+    let terms = nodes.iter().filter_map(|node| node["term"].as_u64());
+    terms.max().expect("a node answers")
 }
 
 /// Lets the nodes run for only a moment between stalls, as a CPU quota does, until `work` has finished.
@@ -70,7 +62,7 @@ async fn await_overload(fleet: &Fleet, node: usize) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_mcp_call_delays_neither_heartbeats_nor_health_checks() {
     let fleet = fleet().await;
-    let before = settled_leader_changes(&fleet).await;
+    let before = term(&fleet).await;
     let leader = &fleet.members[fleet.leader().await];
     let rows: Vec<Value> = (0..220_000)
         .map(|id| json!({"id": id, "name": "a row of data", "ok": true}))
@@ -95,7 +87,7 @@ async fn a_large_mcp_call_delays_neither_heartbeats_nor_health_checks() {
         reply = answered => assert!(reply.contains("220000"), "{reply:.500}"),
         () = checks => {}
     }
-    assert_eq!(settled_leader_changes(&fleet).await, before);
+    assert_eq!(term(&fleet).await, before);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -107,8 +99,8 @@ async fn a_starved_leader_is_reported_as_overloaded() {
         assert_eq!(run(&fleet, others(leader)[0], "key", INCREMENT).await, 1);
     };
     throttle(&fleet, &[leader], Duration::from_millis(400), work).await;
-    let changes = leader_changes(&fleet).concat();
-    assert!(!changes.contains("the links of this node"), "{changes}");
+    let log = fleet.members[leader].log();
+    assert!(!log.contains("the links of this node"), "{log}");
     wait_until("a healthy cluster", async || {
         fleet.admin(&["status"]).await.code == Some(0)
     })
@@ -118,7 +110,7 @@ async fn a_starved_leader_is_reported_as_overloaded() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_that_stall_together_keep_their_leader() {
     let fleet = fleet().await;
-    let before = settled_leader_changes(&fleet).await;
+    let before = term(&fleet).await;
     let work = async {
         for node in 0..3 {
             await_overload(&fleet, node).await;
@@ -127,5 +119,5 @@ async fn nodes_that_stall_together_keep_their_leader() {
     // Longer than the longest election timeout.
     throttle(&fleet, &[0, 1, 2], Duration::from_millis(1300), work).await;
     assert_eq!(run(&fleet, 0, "key", INCREMENT).await, 1);
-    assert_eq!(settled_leader_changes(&fleet).await, before);
+    assert_eq!(term(&fleet).await, before);
 }

@@ -243,9 +243,11 @@ mod tests {
         assert!(text.len() < TEXT_BYTES_MAX + 512 && text.contains("Result:\n1"));
         assert!(text.contains(&format!("GET /api/tasks/{id}")));
         let structured = reply.structured_content.expect("structured content");
-        let output = structured["report"]["output"].as_str().expect("a text");
+        let report = crate::mcp::raw_json::text(&structured["report"]).expect("raw JSON");
+        let report: serde_json::Value = report.parse().expect("JSON");
+        let output = report["output"].as_str().expect("a text");
         assert!(output.len() < STRUCTURED_BYTES_MAX + 512);
-        assert_eq!(structured["report"]["output_bytes"], 160_000);
+        assert_eq!(report["output_bytes"], 160_000);
     }
 
     #[test]

@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 use super::connection::Connection;
 use super::intake::{self, Incoming, Message, Refusal};
 use super::line_reader::{Line, LineReader};
-use super::reply_parts::Chunks;
+use super::reply_parts::{Chunks, give_way};
 use crate::mcp::error::error_data;
 
 /// Maximum number of messages queued for the handler.
@@ -186,6 +186,7 @@ impl LineWriter {
             if is_last {
                 return Ok(());
             }
+            give_way(&self.unsent).await;
         }
     }
 }

@@ -11,7 +11,7 @@ use axum::body::{Body, HttpBody as _};
 use axum::response::Response;
 use bytes::Bytes;
 use common::byte_budget::Hold;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use memchr::memmem;
 use tokio_util::sync::CancellationToken;
 
@@ -79,9 +79,8 @@ impl ReplyParts {
         }
         response.map(|body| {
             let messages = body.into_data_stream();
-            let chunks = messages.map_ok(move |message| {
-                stream::iter(self.splice(message)).map(Ok::<_, axum::Error>)
-            });
+            let chunks = messages
+                .map_ok(move |message| paced(self.splice(message)).map(Ok::<_, axum::Error>));
             Body::from_stream(chunks.try_flatten())
         })
     }
@@ -95,6 +94,21 @@ impl ReplyParts {
     fn lock(&self) -> MutexGuard<'_, Vec<NamedPart>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Lets other tasks run after a long chunk. A fast client would otherwise keep the thread for its whole reply.
+pub(super) async fn give_way(chunk: &Bytes) {
+    if chunk.len() > CHUNK_BYTES / 2 {
+        tokio::task::yield_now().await;
+    }
+}
+
+/// Streams chunks, and [gives way](give_way) between them.
+fn paced(chunks: Chunks) -> impl Stream<Item = Bytes> {
+    stream::iter(chunks).then(|chunk| async move {
+        give_way(&chunk).await;
+        chunk
+    })
 }
 
 /// The rest of a message, which is encoded as it is read.

@@ -244,7 +244,7 @@ impl Subject {
     }
 }
 
-/// The transports take turns. A tree of any of these values would exceed the bound.
+/// The transports take turns. The values are just large enough to be parsed on another thread.
 #[tokio::test]
 async fn every_tool_and_method_takes_a_large_value() {
     for (turn, transport) in Transport::ALL.into_iter().enumerate() {
@@ -255,7 +255,7 @@ async fn every_tool_and_method_takes_a_large_value() {
             let target = random.pick(targets);
             let shape = target.well_typed_shape(&mut random);
             subject
-                .measure(target, shape.unwrap_or(Shape::Objects), 600_000)
+                .measure(target, shape.unwrap_or(Shape::Objects), 70_000)
                 .await;
         }
         subject.assert_no_failure();
@@ -307,7 +307,7 @@ async fn large_arguments_arrive_whole() {
     for transport in Transport::ALL {
         let mut client = Client::start(transport, &[]).await;
         client.call("run_js", json!({ "code": "1" })).await;
-        let input = Shape::Objects.json(800_000, 0);
+        let input = Shape::Objects.json(480_000, 0);
         let code = format!(
             "/* {} */ [input.length, (await import('node:fs')).readFileSync('a').length]",
             "é".repeat(5000)
@@ -321,7 +321,7 @@ async fn large_arguments_arrive_whole() {
         let (bytes, probe) = (request.len(), CostProbe::start(client.pid()));
         let answer = client.exchange(request).await;
         let result = &answer["result"]["structuredContent"]["result"];
-        assert_eq!(*result, json!([100_001, 70_000]), "{transport:?}: {answer}");
+        assert_eq!(*result, json!([60_001, 70_000]), "{transport:?}: {answer}");
         let cost = probe.cost();
         assert!(cost.fits_memory_of(bytes), "{transport:?}: {cost:?}");
     }

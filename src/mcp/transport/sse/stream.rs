@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::sessions::{OpenSession, settle};
 use crate::mcp::transport::connection::Connection;
-use crate::mcp::transport::reply_parts::Chunks;
+use crate::mcp::transport::reply_parts::{Chunks, give_way};
 
 const KEEP_ALIVE: &str = ": keep-alive\n\n";
 
@@ -101,14 +101,20 @@ pub(super) fn body(
     let chunks = events.take_until(until_ended).flat_map(move |mut event| {
         let (session, _) = &owned;
         let unanswered = session.unanswered.clone();
-        stream::iter(std::iter::from_fn(move || {
+        let chunks = std::iter::from_fn(move || {
             let chunk = event.chunks.next()?;
-            // A stream whose token has expired ends with its last answer, so that must be complete.
-            if event.chunks.is_finished() {
-                settle(&unanswered, event.answered.as_ref());
+            let answered = event.answered.take_if(|_| event.chunks.is_finished());
+            Some((chunk, answered))
+        });
+        stream::iter(chunks).then(move |(chunk, answered)| {
+            let unanswered = unanswered.clone();
+            async move {
+                give_way(&chunk).await;
+                // A stream whose token has expired ends with its last answer, so that must be complete.
+                settle(&unanswered, answered.as_ref());
+                chunk
             }
-            Some(chunk)
-        }))
+        })
     });
     Body::from_stream(
         stream::iter([endpoint])

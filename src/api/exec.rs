@@ -123,6 +123,7 @@ pub async fn exec(
     State(state): State<Services>,
     caller: Caller,
     note: Option<Extension<AuditNote>>,
+    turn: Option<Extension<super::ParsingTurn>>,
     headers: HeaderMap,
     uri: Uri,
     body: Result<BufferedBody, Problem>,
@@ -130,6 +131,9 @@ pub async fn exec(
     let bytes = body.as_ref().map_or(0, |body| body.0.len());
     let parse = move || body::parse(&headers, &uri, body).map(|body| (body, headers));
     let (mut body, headers) = offload::run(&caller.owner, bytes, parse).await?;
+    if let Some(Extension(turn)) = turn {
+        turn.end();
+    }
     if body.heap.is_some() {
         // Boxed because this path is rare and futures that wait for the cluster are large.
         Box::pin(state.complete(&caller, &mut [&mut body.heap])).await?;

@@ -78,7 +78,7 @@ use axum::{Extension, Router};
 use common::audit::Audit;
 use common::error_code::ErrorCode;
 pub use guard::Guard;
-pub(crate) use in_flight::ReplyReader;
+pub(crate) use in_flight::{ParsingTurn, ReplyReader};
 pub(crate) use locality::AdmittedByPeer;
 pub(crate) use ports::{Aborted, PortSocket};
 pub use problem::Problem;
@@ -149,6 +149,7 @@ pub fn protect(routes: Router, services: &Services, audit: Option<Audit>) -> Rou
         budget: services.in_flight.clone(),
         body_bytes_max: config.http.body_bytes_max,
         runs: services.executions.runs().clone(),
+        parsing: in_flight::ParsingQueue::new(config.http.body_bytes_max),
     };
     let authenticated = routes
         .fallback(no_route)

@@ -134,9 +134,13 @@ pub async fn create(
     State(state): State<Services>,
     caller: Caller,
     note: Option<Extension<AuditNote>>,
+    turn: Option<Extension<super::ParsingTurn>>,
     headers: HeaderMap,
     JsonBody(mut wanted): JsonBody<NewTaskBody>,
 ) -> Result<Response, Problem> {
+    if let Some(Extension(turn)) = turn {
+        turn.end();
+    }
     exec::merge_idempotency_key(&headers, &mut wanted.idempotency_key)?;
     state.complete(&caller, &mut [&mut wanted.heap]).await?;
     if let Some(note) = note {

@@ -7,6 +7,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use axum::http::request::Parts;
 use common::caller::Owner;
 use common::util::shorten::first_bytes;
 use futures::StreamExt as _;
@@ -22,6 +23,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
 use super::departure::Departure;
+use crate::api::ParsingTurn;
 
 /// Maximum log messages per call. Later lines are only available in the execution's output.
 const LOG_MESSAGES_MAX: usize = 1000;
@@ -51,6 +53,7 @@ pub(super) struct CallNotifier {
     messages: usize,
     /// Set if a disconnect leaves the client no way to get the result.
     pub departure: Option<Departure>,
+    parsing_turn: Option<ParsingTurn>,
 }
 
 impl CallNotifier {
@@ -78,6 +81,15 @@ impl CallNotifier {
             is_latest_sent: true,
             messages: 0,
             departure: Departure::of(context),
+            parsing_turn: (context.extensions.get::<Parts>())
+                .and_then(|parts| parts.extensions.get::<ParsingTurn>().cloned()),
+        }
+    }
+
+    /// Lets another large request be parsed, before this call waits for its run.
+    pub fn end_parsing_turn(&self) {
+        if let Some(turn) = &self.parsing_turn {
+            turn.end();
         }
     }
 

@@ -32,6 +32,7 @@ impl RunJsCall<'_> {
     ) -> Result<CallToolResponse, ToolError> {
         let (request, wait_ms) =
             tools::run_request(&call.name, self.caller, call.arguments.take(), session).await?;
+        listener.end_parsing_turn();
         let task = NewTask {
             holds_session: true,
             ..NewTask::once(request)

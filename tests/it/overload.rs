@@ -200,3 +200,17 @@ async fn forwarded_run_leaves_with_its_caller() {
     caller.abort();
     wait_for("cancelled").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_requests_do_not_hold_their_turn_to_be_parsed_while_they_wait() {
+    let node = Node::start(&ONE_SLOT).await;
+    node.submit(endless_run()).await;
+    let large = || json!({"code": "1", "input": "x".repeat(100_000)});
+    let turns = std::thread::available_parallelism()
+        .map_or(2, usize::from)
+        .max(2);
+    let requests = (0..=turns).flat_map(|_| [exec(&node, large()), run_js(&node, large())]);
+    let callers: Vec<_> = requests.map(in_background).collect();
+    wait_for_queue(&node, callers.len() as u64).await;
+    callers.iter().for_each(JoinHandle::abort);
+}

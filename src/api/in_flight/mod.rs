@@ -3,7 +3,9 @@
 //! * `request_body`: holds a body's bytes before it is read; `response_body`: until they are written.
 //! * `reader`: tells a connection whose replies it carries, so that it can end a stalled one.
 //! * `shedding`: refuses a large request for a run unread while the node is overloaded.
+//! * `parsing`: lets a few such requests be parsed at once.
 
+mod parsing;
 mod reader;
 mod request_body;
 mod response_body;
@@ -18,18 +20,21 @@ use common::byte_budget::{ByteBudget, FREE_BYTES_MAX, Hold};
 use common::caller::Owner;
 use runs::run::Runs;
 
+pub(super) use self::parsing::ParsingQueue;
+pub use self::parsing::ParsingTurn;
 pub(crate) use self::reader::ReplyReader;
 use super::access::{is_stream, render_problem};
 
 /// What a file that passes through counts as: one pack.
 const STREAMED_BYTES_MAX: usize = 4 << 20;
 
-/// The budget, the size limit of a buffered body, and the runs that large bodies wait for.
+/// The budget, the size limit of a buffered body, and the queues that large bodies wait for.
 #[derive(Clone)]
 pub(super) struct Meter {
     pub budget: ByteBudget,
     pub body_bytes_max: usize,
     pub runs: Runs,
+    pub parsing: ParsingQueue,
 }
 
 /// Whose share of which budget a transfer uses.
@@ -56,6 +61,9 @@ impl Meter {
                 (render_problem(&uri, over.into()), Hold::default())
             } else if reading.is_none() && request.method() == Method::GET {
                 Box::pin(read(&account, &uri, request, next)).await
+            } else if self.parsing.concerns(&request) {
+                let served = Box::pin(self.parsing.serve(&account.owner, request, next));
+                (served.await, Hold::default())
             } else {
                 (next.run(request).await, Hold::default())
             };

@@ -24,6 +24,7 @@ pub(in crate::mcp) async fn run_and_follow(
     (wait_ms, timeout_ms_max): (Option<u64>, u64),
     mut listener: CallNotifier,
 ) -> Result<CallToolResult, ToolError> {
+    listener.end_parsing_turn();
     request.allows_repeat = caller.repeat.is_allowed()?;
     let _relay = executions.relay_guard();
     let routing = RoutingState {

@@ -16,6 +16,7 @@ use axum::extract::Request;
 use axum::http::{Method, StatusCode, Uri, header};
 use axum::middleware::Next;
 use axum::response::Response;
+use common::audit::AuditNote;
 use common::byte_budget::{ByteBudget, FREE_BYTES_MAX, Hold};
 use common::caller::Owner;
 use runs::run::Runs;
@@ -24,6 +25,7 @@ pub(super) use self::parsing::ParsingQueue;
 pub use self::parsing::ParsingTurn;
 pub(crate) use self::reader::ReplyReader;
 use super::access::{is_stream, render_problem};
+use super::input::take_parameter;
 
 /// What a file that passes through counts as: one pack.
 const STREAMED_BYTES_MAX: usize = 4 << 20;
@@ -102,8 +104,11 @@ async fn read(account: &Account, uri: &Uri, request: Request, next: Next) -> (Re
     drop(response);
     match budget.hold(owner, bytes).await {
         Ok(reserved) => {
-            let response = next.run(Request::from_parts(head, Body::empty())).await;
-            (response, reserved)
+            let mut again = Request::from_parts(head, Body::empty());
+            // The first attempt has done the long poll's waiting, and has written the audit log's line.
+            let _ = take_parameter(&mut again, "wait");
+            again.extensions_mut().remove::<AuditNote>();
+            (next.run(again).await, reserved)
         }
         Err(over) => (render_problem(uri, over.into()), Hold::default()),
     }

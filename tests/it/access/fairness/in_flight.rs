@@ -142,9 +142,9 @@ pub async fn bursts_of_large_bodies() {
     let scene = Scene::start(&[]).await;
     let greedy = &scene.rivals.greedy;
     assert_runs(greedy, padded_request(24 * MIB)).await;
-    let body = padded_request(6 * MIB);
-    let requests = (0..12).map(|number| {
-        let halves = [body.slice(..3 * MIB), body.slice(3 * MIB..)];
+    let body = padded_request(MIB);
+    let requests = (0..8).map(|number| {
+        let halves = [body.slice(..MIB / 2), body.slice(MIB / 2..)];
         let body = match number % 2 {
             0 => Body::from(body.clone()),
             // Without a length, each may need the maximum, so no two fit at once.

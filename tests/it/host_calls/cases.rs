@@ -92,8 +92,9 @@ fn of_topic(topic: Topic) -> Cases {
     match topic {
         // The code chooses nothing in these requests, or only the name of a wheel that the interpreter lists.
         Topic::Unknown | Topic::Pause | Topic::Preparing | Topic::Python => &[],
-        Topic::StorePack => &[(Session, "fs.writeFileSync('a', text)")],
-        Topic::ReadPack => &[(Session, "fs.readFileSync('a')")],
+        Topic::StorePack | Topic::ReadPack => &[
+            (Session, "if (fs.existsSync('a')) fs.readFileSync('a'); fs.writeFileSync('a', text)"),
+        ],
         Topic::Mount => &[
             (Run, "fs.readFileSync(`/mnt/data/${string()}`)"),
             (Run, "fs.symlinkSync(string(), '/mnt/data/link')"),

@@ -217,7 +217,7 @@ impl Random {
             }
             7 => json!({"multipleOf": size + 1}),
             8 => json!({"uniqueItems": true}),
-            9 => json!({"required": ["a", pick(&["b", "a"])]}),
+            9 => json!({"required": ["a", pick(&["b", "c"])]}),
             10 => json!({"pattern": pick(&["^a", "b$", "^.$", "c"])}),
             11 => json!(size > 0),
             12 => json!({"not": self.plain_schema(depth - 1)}),

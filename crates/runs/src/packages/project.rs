@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use common::config::PackagesConfig;
+use common::util::bounded::Extent;
 use serde::Deserialize;
 use serde_json::Value;
 use url::{Position, Url};
@@ -31,6 +32,8 @@ const BUN_SETTINGS: &str = "bunfig.toml";
 const LINE_SETTINGS: [&str; 2] = [".npmrc", ".yarnrc"];
 /// Maximum size of each file other than the lock file.
 const SETTINGS_BYTES_MAX: usize = 1 << 20;
+/// Maximum number of values in such a file, each of which takes hundreds of bytes once it is parsed.
+const SETTINGS_VALUES_MAX: usize = 50_000;
 const CHANGES_MAX: usize = 1000;
 /// The settings that make a package manager choose other versions than the newest.
 const CHOICE_KEYS: [&str; 7] = [
@@ -362,9 +365,17 @@ impl ProjectFiles {
     }
 
     fn settings(&self, file: &'static str) -> Result<&str, Error> {
-        Some(self.text(file))
-            .filter(|text| text.len() <= SETTINGS_BYTES_MAX)
-            .ok_or_else(|| invalid(file, "it is larger than 1 MiB"))
+        let text = self.text(file);
+        if text.len() > SETTINGS_BYTES_MAX {
+            return Err(invalid(file, "it is larger than 1 MiB"));
+        }
+        match Extent::of(text.as_bytes()).values <= SETTINGS_VALUES_MAX {
+            true => Ok(text),
+            false => Err(invalid(
+                file,
+                format!("it has more than {SETTINGS_VALUES_MAX} values"),
+            )),
+        }
     }
 }
 

@@ -21,6 +21,7 @@ use boon::{
     CompileError, Compiler, ErrorKind, SchemaIndex, Schemas, SchemeUrlLoader, ValidationError,
 };
 use common::caller::Owner;
+use common::util::bounded::Extent;
 use common::util::shorten;
 use serde_json::{Map, Value, json};
 
@@ -36,6 +37,9 @@ const MATCH_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of comparisons that the `multipleOf` keywords of a schema add to a validation.
 const COMPARISONS_MAX: usize = 64 << 20;
 const REASON_BYTES_MAX: usize = 1024;
+/// The validator recurses several times for each level of a schema. A deeper one could overflow a usual stack.
+const SHALLOW_LEVELS_MAX: usize = 16;
+const DEEP_STACK_BYTES: usize = 64 << 20;
 
 impl Runs {
     /// Returns why a signal sent by `owner` does not match a schema, or `None` if it matches.
@@ -63,7 +67,7 @@ pub(super) fn check(schema: &str) -> Result<(), String> {
     if !schema.is_empty() {
         let mut schema = parse(schema)?;
         specialize(&mut schema, &[], &Matches::default())?;
-        compile(schema)?;
+        with_enough_stack(schema, |schema| compile(schema).map(drop))?;
     }
     Ok(())
 }
@@ -129,13 +133,33 @@ fn compile(schema: Value) -> Result<(Schemas, SchemaIndex), String> {
 fn validate(mut schema: Value, value: &Value, matches: &Matches) -> Result<(), String> {
     let originals = specialize(&mut schema, &[Instance::Value(value)], matches)?;
     let is_summarized = summary::limit_errors(&mut schema, value);
-    let (schemas, index) = compile(schema)?;
-    schemas.validate(value, index).map_err(|mut error| {
-        restore(&mut error, &originals);
-        match is_summarized {
-            true => summary::reason(&error),
-            false => reasons(&error.to_string()),
-        }
+    with_enough_stack(schema, |schema| {
+        let (schemas, index) = compile(schema)?;
+        schemas.validate(value, index).map_err(|mut error| {
+            restore(&mut error, &originals);
+            match is_summarized {
+                true => summary::reason(&error),
+                false => reasons(&error.to_string()),
+            }
+        })
+    })
+}
+
+fn with_enough_stack(
+    schema: Value,
+    work: impl FnOnce(Value) -> Result<(), String> + Send,
+) -> Result<(), String> {
+    if Extent::of(schema.to_string().as_bytes()).depth <= SHALLOW_LEVELS_MAX {
+        return work(schema);
+    }
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().stack_size(DEEP_STACK_BYTES);
+        let started = thread.spawn_scoped(scope, || work(schema));
+        let started =
+            started.map_err(|error| format!("the schema could not be checked: {error}"))?;
+        started
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
 }
 

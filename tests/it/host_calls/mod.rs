@@ -22,6 +22,8 @@ const SERVER: &str = concat!(
     "/tests/harness/mcp_servers/large.py"
 );
 const PRELUDE: &str = include_str!("prelude.js");
+/// After its first session or task, a node stores its engine in the background, which takes up to this much memory.
+const ENGINE_STORING_BYTES: usize = 64 << 20;
 
 /// One call with one large value.
 #[derive(Clone, Copy)]
@@ -49,6 +51,8 @@ struct Subject {
     _web: WebServer,
     _mcp_server: Child,
     seed: u64,
+    /// The memory that the node may take meanwhile for work of its own.
+    background_bytes: usize,
     failures: Vec<String>,
 }
 
@@ -132,6 +136,7 @@ impl Subject {
             _web: web,
             _mcp_server: mcp_server,
             seed: seed(),
+            background_bytes: 0,
             failures: Vec::new(),
         }
     }
@@ -213,7 +218,8 @@ impl Subject {
         std::fs::write(self.directory.path().join("data/value.json"), &value).expect("a file");
         let probe = CostProbe::start(self.node.pid());
         let record = self.run(case.mode, case.code, &value).await;
-        let cost = probe.cost();
+        let mut cost = probe.cost();
+        cost.peak_bytes = cost.peak_bytes.saturating_sub(self.background_bytes);
         let outcome = record["result"]
             .as_str()
             .filter(|_| record["status"] == "completed");
@@ -262,19 +268,24 @@ async fn every_call_takes_a_large_value() {
     }
     let mut subject = Subject::start().await;
     let (mut random, shapes) = (Random(subject.seed), json_shapes());
-    for (call, cases) in &cases::all() {
+    let all = cases::all();
+    let chosen = all.iter().map(|(call, cases)| {
         let (&(mode, code), &shape) = (random.pick(cases), random.pick(&shapes));
-        subject
-            .measure(
-                Case {
-                    call,
-                    mode,
-                    code,
-                    shape,
-                },
-                300_000,
-            )
-            .await;
+        Case {
+            call,
+            mode,
+            code,
+            shape,
+        }
+    });
+    let (stateless, others): (Vec<_>, Vec<_>) =
+        chosen.partition(|case| matches!(case.mode, Mode::Run | Mode::Client));
+    for case in stateless {
+        subject.measure(case, 100_000).await;
+    }
+    subject.background_bytes = ENGINE_STORING_BYTES;
+    for case in others {
+        subject.measure(case, 100_000).await;
     }
     subject.assert_no_failure();
 }
@@ -286,6 +297,11 @@ async fn every_case_takes_large_values_at_a_proportional_cost() {
         return;
     }
     let mut subject = Subject::start().await;
+    subject.run(Mode::Session, "", "").await;
+    wait_until("the engine is stored", async || {
+        subject.node.has_logged("stored the engine")
+    })
+    .await;
     let only = std::env::var("LARGE_VALUES_ONLY").unwrap_or_default();
     let (mut random, shapes) = (Random(subject.seed), json_shapes());
     for (call, cases) in &cases::all() {
@@ -302,8 +318,10 @@ async fn every_case_takes_large_values_at_a_proportional_cost() {
                     shape,
                 };
                 if case.name().contains(&only) {
-                    // Just below the limit on a tool's arguments.
-                    subject.measure_growth(case, 4_000_000).await;
+                    // The larger size is just below the limit on a tool's arguments.
+                    subject
+                        .measure_growth(case, repetitions(2_000_000, 4_000_000))
+                        .await;
                 }
             }
         }

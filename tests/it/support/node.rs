@@ -142,6 +142,11 @@ impl Node {
         pid.cast_signed()
     }
 
+    /// Whether the node has logged `text` so far.
+    pub fn has_logged(&self, text: &str) -> bool {
+        self.log.text().contains(text)
+    }
+
     /// Sends a signal to the node process only, not to its workers.
     pub fn signal(&self, signal: Signal) {
         super::signal(self.pid(), signal);

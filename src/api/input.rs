@@ -85,9 +85,9 @@ pub fn value(body: &[u8], bytes_max: usize) -> Result<serde_json::Value, Problem
     if text.trim_ascii().is_empty() {
         return Ok(serde_json::Value::Null);
     }
+    refuse_reserved_key(&text)?;
     bounded::check_before_parsing(&text, bytes_max)
         .map_err(|error| Problem::invalid("value", error.to_string()))?;
-    refuse_reserved_key(&text)?;
     check_names(&text, JsonKind::Value).map_err(name_problem)?;
     // Skipping a value checks only its syntax, so it succeeds for valid JSON that exceeds a limit of the parser.
     json_text::parse(&text).map_err(|error| match serde_json::from_str::<IgnoredAny>(&text) {

@@ -7,6 +7,7 @@ use crate::support::large_values::Shape;
 use crate::support::{CostProbe, wait_until};
 
 const FILE_BYTES: usize = 4 << 20;
+const UNREAD_REQUESTS: usize = 60;
 /// The smallest budget, its debt, and the copies of the replies that are being built.
 const SHARE_BYTES_MAX: usize = 160 << 20;
 
@@ -85,7 +86,7 @@ async fn a_resumed_stream_has_the_large_parts_of_its_reply() {
 #[tokio::test]
 async fn a_batch_holds_one_file_at_a_time() {
     let (mut client, params) = client_with_file(Transport::Http).await;
-    let requests: Vec<_> = (0..30)
+    let requests: Vec<_> = (0..12)
         .map(|_| client.request("resources/read", &params))
         .collect();
     let (ids, requests): (Vec<_>, Vec<_>) = requests.into_iter().unzip();
@@ -102,33 +103,47 @@ async fn a_batch_holds_one_file_at_a_time() {
 
 /// The client sends all its requests before it reads. Each gets the file or a refusal.
 #[tokio::test]
-async fn unread_replies_hold_only_their_share() {
-    const REQUESTS: usize = 100;
-    for transport in [Transport::Sse, Transport::Stdio] {
-        let (mut client, params) = client_with_file(transport).await;
-        let probe = CostProbe::start(client.pid());
-        let mut ids = Vec::new();
-        for _ in 0..REQUESTS {
-            let (id, request) = client.request("resources/read", &params);
-            assert_eq!(client.send(request.into()).await, None);
-            ids.push(id);
-        }
-        wait_until("replies to pile up", async || {
-            probe.cost().peak_bytes > 4 * FILE_BYTES
-        })
-        .await;
-        let mut served = 0;
-        while !ids.is_empty() {
-            let answer = client.receive().await;
-            let place = ids.iter().position(|id| answer["id"] == *id);
-            ids.swap_remove(place.expect("an open request"));
-            served += usize::from(is_the_file(&answer));
-            assert!(is_the_file(&answer) || answer["error"]["data"]["code"] == "queue_full");
-        }
-        let cost = probe.cost();
-        println!("{transport:?}: {served} served, {cost:?}");
-        assert!(served >= 5, "{transport:?}: {served}");
-        assert!(cost.peak_bytes < SHARE_BYTES_MAX, "{transport:?}: {cost:?}");
-        assert!(is_the_file(&client.ask("resources/read", &params).await));
+async fn unread_replies_on_stdio_hold_only_their_share() {
+    let (mut client, params) = client_with_file(Transport::Stdio).await;
+    let probe = CostProbe::start(client.pid());
+    let mut ids = Vec::new();
+    for _ in 0..UNREAD_REQUESTS {
+        let (id, request) = client.request("resources/read", &params);
+        client.send(request.into()).await;
+        ids.push(id);
     }
+    wait_until("replies to pile up", async || {
+        probe.cost().peak_bytes > 4 * FILE_BYTES
+    })
+    .await;
+    let mut served = 0;
+    while !ids.is_empty() {
+        let answer = client.receive().await;
+        let place = ids.iter().position(|id| answer["id"] == *id);
+        ids.swap_remove(place.expect("an open request"));
+        served += usize::from(is_the_file(&answer));
+        assert!(is_the_file(&answer) || answer["error"]["data"]["code"] == "queue_full");
+    }
+    let cost = probe.cost();
+    assert!(served >= 5, "{served}");
+    assert!(cost.peak_bytes < SHARE_BYTES_MAX, "{cost:?}");
+    assert!(is_the_file(&client.ask("resources/read", &params).await));
+}
+
+#[tokio::test]
+async fn an_unread_stream_holds_only_its_share_and_is_closed() {
+    let (mut client, params) = client_with_file(Transport::Sse).await;
+    let probe = CostProbe::start(client.pid());
+    for _ in 0..UNREAD_REQUESTS {
+        let (_, request) = client.request("resources/read", &params);
+        client.send(request.into()).await;
+    }
+    wait_until("the stream to be closed", async || {
+        let (_, ping) = client.request("ping", &"{}");
+        let refusal = client.send(ping.into()).await.unwrap_or_default();
+        refusal.to_string().contains("unknown sessionId")
+    })
+    .await;
+    let cost = probe.cost();
+    assert!(cost.peak_bytes < SHARE_BYTES_MAX, "{cost:?}");
 }

@@ -1,3 +1,5 @@
+// biome-ignore-all lint/correctness/noUnusedVariables: the code of a case follows, and uses these names
+
 // The start of each case. The node's test sends the addresses of its web server and of a TCP server as `input`.
 const [fs, cp, net, tls] = ["fs", "child_process", "net", "tls"].map((name) => require(name));
 const { url, port, tcpPort } = input;

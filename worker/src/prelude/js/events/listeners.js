@@ -56,7 +56,8 @@ class Listeners {
   add(entry) {
     const entries = this.#entries(entry.type) ?? new Map();
     MapPrototypeSet(entries, keyOf(entry.callback, entry.capture), entry);
-    MapPrototypeSet((this.#byType ??= new Map()), entry.type, entries);
+    this.#byType ??= new Map();
+    MapPrototypeSet(this.#byType, entry.type, entries);
   }
 
   /** @param {Prelude.ListenerEntry} entry */

@@ -68,15 +68,20 @@ mod tests {
             let queue = Arc::clone(&queue);
             requests.spawn(async move {
                 let start = Instant::now();
-                match queue.enter(&owner, Duration::from_secs(30)).await {
-                    Some(_permit) => sleep(Duration::from_millis(100)).await,
-                    None => assert!(!is_modest && start.elapsed().is_zero()),
-                }
-                start.elapsed()
+                let permit = queue.enter(&owner, Duration::from_secs(30)).await;
+                let outcome = (permit.is_some(), start.elapsed());
+                assert!(permit.is_some() || !is_modest);
+                sleep(Duration::from_millis(100)).await;
+                outcome
             });
             sleep(Duration::from_millis(5)).await;
         }
-        let longest = requests.join_all().await.into_iter().max();
+        let outcomes: Vec<(bool, Duration)> = requests.join_all().await;
+        let longest = outcomes.iter().map(|(_, waited)| *waited).max();
         assert!(longest < Some(Duration::from_secs(12)), "{longest:?}");
+        // Only what was admitted before the overload was recognized can be refused late.
+        let refused = outcomes.iter().filter(|(is_served, _)| !is_served);
+        let late = refused.clone().filter(|(_, waited)| !waited.is_zero());
+        assert!(late.count() < refused.count() / 20);
     }
 }

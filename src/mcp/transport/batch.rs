@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use axum::body::{Body, Bytes, to_bytes};
-use axum::http::{HeaderName, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
@@ -33,13 +33,8 @@ pub(super) async fn reply(answers: Vec<Answer>) -> Response {
         .chain(rest)
         .chain(stream::iter([Bytes::from("]")]));
     let body = Body::from_stream(chunks.map(Ok::<_, Infallible>));
-    // Like an event stream, the body must not be buffered by proxies, and ends when its key is revoked.
-    let unbuffered = (HeaderName::from_static("x-accel-buffering"), "no");
-    (
-        [(header::CONTENT_TYPE, "application/json"), unbuffered],
-        body,
-    )
-        .into_response()
+    // Unlike an event stream, the body outlasts a revoked key: each message checks the key, and earlier ones had effects.
+    ([(header::CONTENT_TYPE, "application/json")], body).into_response()
 }
 
 async fn prepare(answer: Answer) -> Answer {

@@ -175,11 +175,12 @@ impl Message {
             let large_bytes: usize = large.iter().map(|(_, place)| place.len()).sum();
             check_bytes(json.len() - large_bytes)?;
             rest = without(json, &large);
-            check_rest(&rest)?;
+            check_size(rest.as_bytes())?;
             other_values = values.saturating_sub(Extent::of(all.as_bytes()).values);
             let texts = large.into_iter();
             arguments.extend(texts.filter_map(|(name, place)| Some((name?, json[place].into()))));
         }
+        check_tree(&rest)?;
         let Envelope { method, id } = Envelope::parse(rest.as_bytes())?;
         let method = method.map(Cow::into_owned);
         let json = match (rest, source) {
@@ -277,12 +278,12 @@ fn too_much(limit: usize, unit: &str) -> ErrorData {
     ))
 }
 
-fn check_rest(json: &str) -> Result<(), ErrorData> {
-    check_size(json.as_bytes())?;
+/// Refuses long names, and what no tree can hold, such as `1e999`. The SDK's own error would lack the id.
+fn check_tree(json: &str) -> Result<(), ErrorData> {
+    let message: Value = serde_json::from_str(json).map_err(|error| parse_error(&error))?;
     if json.len() <= NAME_BYTES_MAX {
         return Ok(());
     }
-    let message: Value = serde_json::from_str(json).map_err(|error| parse_error(&error))?;
     for pointer in NAMES {
         let name = message.pointer(pointer).and_then(Value::as_str);
         if let Some(bytes) = name.map(str::len).filter(|bytes| *bytes > NAME_BYTES_MAX) {

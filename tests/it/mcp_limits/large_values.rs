@@ -339,6 +339,7 @@ async fn a_message_that_cannot_be_read_is_answered_with_its_id() {
             (deep.as_bytes(), "nested more than 127 levels"),
             (b"\"\xFC\"", "is not UTF-8"),
             (b"NaN", "not valid JSON"),
+            (b"1e999", "number out of range"),
         ] {
             let params = r#"{"name":"run_js","arguments":{"code":"1","input":*}}"#;
             let (id, request) = client.request("tools/call", &params);

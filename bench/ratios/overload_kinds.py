@@ -166,7 +166,9 @@ class McpCalls(Kind):
         return json.loads(messages[-1]).get("result", {}) if messages else {}
 
     def is_right(self, outcome: Outcome) -> bool:
-        return bool(self.result(outcome).get("content") == [{"type": "text", "text": f"Result:\n{MCP_ROWS}"}])
+        """A warning about the time in the queue may follow the result."""
+        texts = [block.get("text", "") for block in self.result(outcome).get("content", [])]
+        return [text.partition("\n\nWarning: the execution waited")[0] for text in texts] == [f"Result:\n{MCP_ROWS}"]
 
     def is_refusal(self, outcome: Outcome) -> bool:
         """Once a call has been read, MCP reports its refusal to the model as a tool error, with the time to wait."""

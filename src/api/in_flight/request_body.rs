@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::{MatchedPath, Request};
-use axum::http::{Method, StatusCode, Uri, header};
+use axum::http::{HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::Response;
 use base::erased;
 use common::byte_budget::{FREE_BYTES_MAX, Hold, OverBudget, Pace, SMALL_BYTES_MAX, Stalled};
@@ -162,7 +162,7 @@ impl Reading {
     /// Replaces the handler's complaint about an interrupted body with the reason, and returns the body's hold.
     pub fn finish(self, uri: &Uri, response: Response) -> (Response, Hold) {
         let Remains { interruption, rest } = std::mem::take(&mut *lock(&self.remains));
-        let response = match interruption {
+        let mut response = match interruption {
             // Dify reads errors from a successful response.
             Some(interruption) if !response.status().is_success() => {
                 render_problem(uri, interruption.into())
@@ -173,8 +173,16 @@ impl Reading {
             response.status(),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
         );
-        if let Some(rest) = rest.filter(|_| is_refusal || response.status().is_success()) {
-            erased::spawn(discard(rest));
+        if let Some(rest) = rest {
+            let rest_bytes = rest.size_hint().exact();
+            let is_small = rest_bytes.is_some_and(|bytes| bytes <= FREE_BYTES_MAX as u64);
+            if is_refusal || is_small || response.status().is_success() {
+                erased::spawn(discard(rest));
+            } else {
+                // The connection ends with the unread body, and so would the client's next request on it.
+                let closes = HeaderValue::from_static("close");
+                response.headers_mut().insert(header::CONNECTION, closes);
+            }
         }
         (response, self.hold)
     }

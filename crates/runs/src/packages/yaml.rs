@@ -1,5 +1,6 @@
 //! Reads the YAML of lock files and settings into JSON values, within bounds.
 
+use std::cell::Cell;
 use std::collections::HashMap;
 
 use saphyr_parser::{Event, Parser};
@@ -12,6 +13,8 @@ const BYTES_PER_EVENT_MIN: usize = 10;
 const FREE_EVENTS: usize = 100_000;
 /// Maximum size of all the text that aliases repeat.
 const ALIASED_BYTES_MAX: usize = 1 << 20;
+/// The parser holds all tokens of a `[…]` or `{…}` before its first event, in over 100 bytes for each character.
+const LOOKAHEAD_CHARS_MAX: usize = 128 << 10;
 
 /// Why a text is not accepted.
 #[derive(Debug, thiserror::Error)]
@@ -32,7 +35,14 @@ pub fn parse(text: &str) -> Result<Value, YamlError> {
     let mut aliased_bytes = 0;
     let mut document = Value::Null;
     let events_max = EVENTS_MAX.min(FREE_EVENTS + text.len() / BYTES_PER_EVENT_MIN);
-    for (count, event) in Parser::new_from_str(text).enumerate() {
+    let lookahead = Cell::new(0);
+    let chars = text
+        .chars()
+        .take_while(|_| lookahead.replace(lookahead.get() + 1) < LOOKAHEAD_CHARS_MAX);
+    for (count, event) in Parser::new_from_iter(chars).enumerate() {
+        if lookahead.take() > LOOKAHEAD_CHARS_MAX {
+            return Err(YamlError::Large);
+        }
         let (event, span) = event?;
         if count > events_max || open.len() > DEPTH_MAX || aliased_bytes > ALIASED_BYTES_MAX {
             return Err(YamlError::Large);

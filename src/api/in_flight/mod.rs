@@ -85,7 +85,7 @@ impl Meter {
         if is_upgrade {
             return response;
         }
-        // The work behind a stream goes on, and may still use the request.
+        // A streaming handler is still running, and may still use the request.
         let request_bytes = length.is_none().then_some(request_bytes);
         response.map(|body| response_body::meter(body, account, reserved, request_bytes))
     }
